@@ -90,7 +90,7 @@ def record_terminals() -> list[Terminal]:
     start_web2()
     Path("deploy").write_text('#!/bin/sh\necho "deploying $1"\nexec sleep 600\n')
     Path("deploy").chmod(0o755)
-    deploy = "rlock run --cleanup-wait 5m -w 10m deploy/web -- ./deploy"
+    deploy = "rlock run -w 10m deploy/web -- ./deploy"
     holder = record("One host deploys", "web1", f"{deploy} v41", keeps_running=True)
     waiter = record("Another host waits for its turn", "web2", f"{deploy} v42", keeps_running=True)
     # The daemon reads the waiter's command line in the background.

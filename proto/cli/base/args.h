@@ -38,7 +38,8 @@ struct args {
     bool is_shared;
     int end_signo; /* run: the first signal with which rlock terminates the command */
     int64_t kill_after_ms;
-    int64_t cleanup_wait_ms; /* run: how long the steps of a cancelled command keep the lock */
+    bool has_kill_after;     /* -k was given, so that time also limits a cancelled job's cleanup */
+    int64_t cleanup_wait_ms; /* run: how long cancelled steps keep the lock; 0: no limit */
     int64_t connect_wait_ms; /* how long the daemon may be away; or RLOCK_DEFAULT */
     int conflict_status;
     int yield_signo; /* run: signal for the command when others begin to wait; 0: none */
@@ -62,6 +63,9 @@ struct args {
 /* Whether to print that the lock is taken. Not with -q, nor with -E 0: with that status, a taken
  * lock is nothing to report. */
 bool args_tells_conflicts(const struct args *args);
+
+/* Whether the end of the command decides when the job runs next: --once-per or --on-success. */
+bool args_is_scheduled(const struct args *args);
 
 /* Whether the lock is to belong to a token, as with `take`. */
 bool args_is_detached(const struct args *args);

@@ -11,11 +11,23 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { CANCELLATION_QUIET_MS = 2000 }; /* a shorter wait for the steps is not reported */
+enum {
+    /* One cancellation can arrive on several routes, as when npm forwards a typed Ctrl-C, or when
+     * `pkill -f` hits both rlock and its script. Only a later signal is a second one. */
+    CANCELLATION_COPY_MS = 250,
+    CANCELLATION_QUIET_MS = 2000, /* a shorter wait for the steps is not reported */
+    /* A script might have passed the signal on to a step that seems to have missed it, and TERM
+     * would interrupt that step's cleanup. */
+    CANCELLATION_TERM_DELAY_MS = 5000,
+};
 
 struct cancellation cancellation_begin(const struct args *args, const struct child *child)
 {
-    struct cancellation cancellation = {.args = args, .child = child, .session = getsid(0)};
+    struct cancellation cancellation = {.args = args,
+                                        .child = child,
+                                        .session = getsid(0),
+                                        .began_at_ms = CLOCK_NEVER_MS,
+                                        .ended_at_ms = CLOCK_NEVER_MS};
     sigemptyset(&cancellation.received);
     sigemptyset(&cancellation.forwarded);
     sigemptyset(&cancellation.broadcast);
@@ -24,29 +36,54 @@ struct cancellation cancellation_begin(const struct args *args, const struct chi
 
 void cancellation_note(struct cancellation *cancellation, int signo, enum cancellation_route route)
 {
+    int64_t now_ms = clock_now_ms();
     sigaddset(&cancellation->received, signo);
-    if (route == CANCELLATION_FORWARDED) {
+    switch (route) {
+    case CANCELLATION_FORWARDED:
         sigaddset(&cancellation->forwarded, signo);
-    } else if (route == CANCELLATION_BROADCAST) {
+        break;
+    case CANCELLATION_BROADCAST:
         sigaddset(&cancellation->broadcast, signo);
+        break;
+    case CANCELLATION_TO_LEFTOVERS:
+        cancellation->leftovers_signo = signo;
+        break;
+    case CANCELLATION_YIELDED:
+        return; /* --yield repeats its signal by itself, so that is no second signal */
+    }
+    if (signals_is_stop(signo)) {
+        cancellation->has_second_signal |=
+            now_ms >= cancellation->began_at_ms + CANCELLATION_COPY_MS;
+        cancellation->began_at_ms = clock_earlier(cancellation->began_at_ms, now_ms);
     }
 }
 
-static int cancellation_find_among(const struct child *child, const sigset_t *signals)
+void cancellation_note_end(struct cancellation *cancellation)
+{
+    cancellation->ended_at_ms = clock_now_ms();
+    if (cancellation_awaits_steps(cancellation)) {
+        cancellation->began_at_ms =
+            clock_earlier(cancellation->began_at_ms, cancellation->ended_at_ms);
+    }
+}
+
+/* The signal that has cancelled the job, among those that rlock has seen; 0: none. */
+static int cancellation_find_received(const struct cancellation *cancellation)
 {
     static const int stop_signals[] = {SIGTERM, SIGINT, SIGQUIT};
-    int status = child_exit_status(child);
+    const sigset_t *received = &cancellation->received;
+    int status = child_exit_status(cancellation->child);
     for (size_t i = 0; i < sizeof(stop_signals) / sizeof(stop_signals[0]); i++) {
-        if (sigismember(signals, stop_signals[i]) == 1) {
+        if (sigismember(received, stop_signals[i]) == 1) {
             return stop_signals[i];
         }
     }
     /* HUP also means "reload", after which a command can succeed as usual. */
-    if (status != EXIT_SUCCESS && sigismember(signals, SIGHUP) == 1) {
+    if (status != EXIT_SUCCESS && sigismember(received, SIGHUP) == 1) {
         return SIGHUP;
     }
     /* Any other signal counts only if it has killed the command. */
-    if (status > 128 && sigismember(signals, status - 128) == 1) {
+    if (status > 128 && sigismember(received, status - 128) == 1) {
         return status - 128;
     }
     return 0;
@@ -56,73 +93,151 @@ int cancellation_find_signal(const struct cancellation *cancellation)
 {
     int signo = child_exit_status(cancellation->child) - 128;
     /* This also covers a signal that was sent past rlock, as to the command's process group. */
-    if (signals_is_stop(signo)) {
-        return signo;
-    }
-    return cancellation_find_among(cancellation->child, &cancellation->received);
-}
-
-int cancellation_find_forwarded(const struct cancellation *cancellation)
-{
-    return cancellation_find_among(cancellation->child, &cancellation->forwarded);
+    return signals_is_stop(signo) ? signo : cancellation_find_received(cancellation);
 }
 
 /* --- the steps of a cancelled job ------------------------------------------------------------- */
 
-/* Whether only the command's exit status suggests the signal. */
-static bool cancellation_is_presumed(const struct cancellation *cancellation, int signo)
+/* Whether only the command's exit status suggests a signal. That is no reason to send any. */
+static bool cancellation_is_presumed(const struct cancellation *cancellation)
 {
-    return WIFEXITED(cancellation->child->status) &&
-           sigismember(&cancellation->received, signo) != 1;
+    return WIFEXITED(cancellation->child->status) && cancellation_find_received(cancellation) == 0;
 }
 
-/* Whether the lock outlasts the command for the steps that this signal has left behind. */
-static bool cancellation_awaits_steps(const struct cancellation *cancellation, int signo)
+bool cancellation_awaits_steps(const struct cancellation *cancellation)
 {
     const struct args *args = cancellation->args;
-    if (signo == 0 || !args->lets_go) {
+    if (cancellation_find_signal(cancellation) == 0) {
         return false;
     }
-    /* A deploy that passes on the status of a step must not have to wait for its own server. */
-    if (args->cleanup_wait_ms != 0) {
-        return !cancellation_is_presumed(cancellation, signo);
-    }
-    return args->once_per_ms != 0 || args->on_success;
+    /* A deploy that passes on the status of a step must not have to wait for its own server. But
+     * another host can be waiting to repeat a scheduled job. */
+    return !cancellation_is_presumed(cancellation) || (args->lets_go && args_is_scheduled(args));
 }
 
-static struct descendants_steps cancellation_select_steps(const struct cancellation *cancellation,
-                                                          int signo)
+void cancellation_forward(struct cancellation *cancellation, int signo)
 {
-    return (struct descendants_steps){
-        .scope = child_scope(cancellation->child),
-        .session = cancellation->session,
-        .group = cancellation->child->pid,
-        .signo = signo,
-        .has_reached_group =
-            signals_is_for_job(signo) && sigismember(&cancellation->received, signo) == 1,
-        /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
-        .has_reached_all = sigismember(&cancellation->broadcast, signo) == 1 &&
-                           sigismember(&cancellation->forwarded, signo) != 1,
-        .spares_nohup = cancellation->args->cleanup_wait_ms != 0 ||
-                        cancellation_is_presumed(cancellation, signo),
-    };
+    bool is_copy = cancellation->began_at_ms != CLOCK_NEVER_MS &&
+                   clock_now_ms() < cancellation->began_at_ms + CANCELLATION_COPY_MS;
+    if (!is_copy) {
+        child_end(cancellation->child, signo);
+        cancellation_note(cancellation, signo, CANCELLATION_TO_LEFTOVERS);
+        return;
+    }
+    /* The command has just died of another copy, which might not have reached its group. */
+    if (sigismember(&cancellation->forwarded, signo) != 1 && cancellation->leftovers_signo == 0) {
+        child_signal(cancellation->child, signo);
+        cancellation_note(cancellation, signo, CANCELLATION_FORWARDED);
+    }
+}
+
+bool cancellation_is_insistent(const struct cancellation *cancellation)
+{
+    return cancellation_awaits_steps(cancellation) && !cancellation_is_presumed(cancellation) &&
+           (cancellation->has_second_signal || cancellation->args->has_kill_after);
+}
+
+static enum descendants_reach cancellation_find_reach(const struct cancellation *cancellation,
+                                                      int signo)
+{
+    /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
+    bool is_broadcast = sigismember(&cancellation->broadcast, signo) == 1 &&
+                        sigismember(&cancellation->forwarded, signo) != 1;
+    if (is_broadcast || cancellation->leftovers_signo != 0) {
+        return DESCENDANTS_REACH_ALL;
+    }
+    if (cancellation_is_presumed(cancellation) || !signals_is_for_job(signo)) {
+        return DESCENDANTS_REACH_NONE;
+    }
+    /* A signal that was sent past rlock might have hit the command alone. Its steps then finish
+     * their work under the lock, which is better than an interrupted cleanup. */
+    return DESCENDANTS_REACH_GROUP;
+}
+
+static struct descendants_steps cancellation_select_steps(const struct cancellation *cancellation)
+{
+    int signo = cancellation->leftovers_signo;
+    if (signo == 0) {
+        signo = cancellation_find_signal(cancellation);
+    }
+    /* Without -o, a server keeps the lock, so a request to end all work includes the server. */
+    bool includes_servers =
+        !cancellation->args->lets_go &&
+        (cancellation->leftovers_signo != 0 || cancellation_is_insistent(cancellation));
+    return (struct descendants_steps){.scope = child_scope(cancellation->child),
+                                      .session = cancellation->session,
+                                      .group = cancellation->child->pid,
+                                      .signo = signo,
+                                      .reach = cancellation_find_reach(cancellation, signo),
+                                      .includes_servers = includes_servers};
 }
 
 void cancellation_spare_servers(const struct cancellation *cancellation)
 {
-    int signo = cancellation_find_signal(cancellation);
-    if (cancellation->args->cleanup_wait_ms == 0 ||
-        !cancellation_awaits_steps(cancellation, signo)) {
-        return;
+    if (cancellation->args->lets_go && cancellation_awaits_steps(cancellation)) {
+        struct descendants_steps steps = cancellation_select_steps(cancellation);
+        descendants_spare_servers(&steps);
     }
-    struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
-    descendants_spare_servers(&steps);
 }
 
-int64_t cancellation_due_at_ms(const struct cancellation *cancellation, int64_t ended_at_ms)
+/* When the lock is released although steps still run; or CLOCK_NEVER_MS. */
+static int64_t cancellation_give_up_at_ms(const struct cancellation *cancellation)
 {
     int64_t wait_ms = cancellation->args->cleanup_wait_ms;
-    return cancellation->has_steps && wait_ms != 0 ? ended_at_ms + wait_ms : CLOCK_NEVER_MS;
+    if (wait_ms == 0 || cancellation_is_insistent(cancellation)) {
+        return CLOCK_NEVER_MS;
+    }
+    return cancellation->ended_at_ms + wait_ms;
+}
+
+/* When the steps that have missed the signal get TERM. They keep at least half of a short wait. */
+static int64_t cancellation_term_at_ms(const struct cancellation *cancellation)
+{
+    const struct args *args = cancellation->args;
+    int64_t delay_ms = CANCELLATION_TERM_DELAY_MS;
+    if (cancellation_is_presumed(cancellation)) {
+        return CLOCK_NEVER_MS;
+    }
+    if (cancellation_is_insistent(cancellation)) {
+        delay_ms = clock_earlier(delay_ms, args->kill_after_ms / 2);
+    } else if (args->cleanup_wait_ms != 0) {
+        delay_ms = clock_earlier(delay_ms, args->cleanup_wait_ms / 2);
+    }
+    return cancellation->ended_at_ms + delay_ms;
+}
+
+int64_t cancellation_due_at_ms(const struct cancellation *cancellation)
+{
+    if (!cancellation->has_steps) {
+        return CLOCK_NEVER_MS;
+    }
+    int64_t at_ms = cancellation_give_up_at_ms(cancellation);
+    return cancellation->is_terminating
+               ? at_ms
+               : clock_earlier(at_ms, cancellation_term_at_ms(cancellation));
+}
+
+static void cancellation_terminate_unaware(struct cancellation *cancellation,
+                                           const struct descendants_steps *steps)
+{
+    char name[SIGNALS_NAME_CAP];
+    pid_t pid = descendants_terminate_unaware(steps, cancellation->args->end_signo);
+    cancellation->is_terminating = true;
+    if (pid > 0 && !cancellation->args->is_quiet) {
+        text_warn("terminating pid %d of the cancelled job, which has missed %s", (int)pid,
+                  signals_name(steps->signo, name));
+    }
+}
+
+static void cancellation_report_wait(struct cancellation *cancellation, pid_t pid)
+{
+    const struct args *args = cancellation->args;
+    if (!args->is_quiet && !cancellation->has_named_step && !cancellation->has_second_signal) {
+        text_warn("\"%s\" stays locked while pid %d of the cancelled job runs; to terminate it, "
+                  "send SIGTERM to rlock, or press Ctrl-C",
+                  args->operand, (int)pid);
+        cancellation->has_named_step = true;
+    }
 }
 
 static void cancellation_give_up(struct cancellation *cancellation, pid_t pid)
@@ -135,35 +250,27 @@ static void cancellation_give_up(struct cancellation *cancellation, pid_t pid)
     cancellation->has_steps = false;
 }
 
-void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms)
+void cancellation_check_steps(struct cancellation *cancellation)
 {
-    const struct args *args = cancellation->args;
-    int signo = cancellation_find_signal(cancellation);
-    if (!cancellation_awaits_steps(cancellation, signo)) {
+    if (!cancellation_awaits_steps(cancellation)) {
         return;
     }
-    struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
-    /* After INT, parallel steps look like servers behind `&`. A limited wait suits both. */
-    steps.includes_shielded = args->cleanup_wait_ms != 0;
+    struct descendants_steps steps = cancellation_select_steps(cancellation);
     pid_t pid = descendants_find_step(&steps);
+    int64_t now_ms = clock_now_ms();
     cancellation->has_steps = pid > 0;
-    if (clock_now_ms() >= cancellation_due_at_ms(cancellation, ended_at_ms)) {
+    if (!cancellation->has_steps) {
+        return;
+    }
+    if (now_ms >= cancellation_give_up_at_ms(cancellation)) {
         cancellation_give_up(cancellation, pid);
         return;
     }
-    /* This waits, because a step that has received the signal after all might be cleaning up. */
-    if (args->cleanup_wait_ms == 0 && !cancellation->has_terminated_steps &&
-        clock_now_ms() >= ended_at_ms + args->kill_after_ms) {
-        descendants_terminate_unaware_steps(&steps);
-        cancellation->has_terminated_steps = true;
+    if (now_ms >= cancellation->ended_at_ms + CANCELLATION_QUIET_MS) {
+        cancellation_report_wait(cancellation, pid);
     }
-    if (pid > 0 && !args->is_quiet && !cancellation->has_named_step &&
-        clock_now_ms() >= ended_at_ms + CANCELLATION_QUIET_MS) {
-        text_warn("\"%s\" stays locked while pid %d of the cancelled job runs; to %s, send SIGTERM "
-                  "to rlock, or press Ctrl-C",
-                  args->operand, (int)pid,
-                  args->cleanup_wait_ms != 0 ? "end the wait" : "terminate it");
-        cancellation->has_named_step = true;
+    if (now_ms >= cancellation_term_at_ms(cancellation)) {
+        cancellation_terminate_unaware(cancellation, &steps);
     }
 }
 

@@ -6,9 +6,9 @@
  * has ended. It waits for the lock as a single process. The rest is the keeper's part; see parent.h
  * for the other two processes, and run_end.h for when the command is terminated.
  *
- * The parent ends with the command. Processes that the command has left in the background go on,
- * with the keeper and the lock, unless the job was cancelled by a signal. Agents (agents.h) go on
- * without the lock.
+ * The parent ends with the command, or with the last step of a cancelled job (cancellation.h).
+ * Processes that the command has left in the background go on, with the keeper and the lock. Agents
+ * (agents.h) go on without the lock.
  */
 
 #include "proto/cli/base/clock.h"
@@ -67,11 +67,29 @@ struct run {
 
 /* --- a cancelled job -------------------------------------------------------------------------- */
 
-/* Terminates the processes that the command has left behind, unless they end at once. */
-static void run_cancel(struct run *run, int signo, pid_t group)
+/* No shell can continue a process that the command has left behind. When the keeper has left the
+ * terminal's session, their groups are orphaned, as under flock(1): they get EIO from the terminal
+ * instead of a stop. One that is stopped already would keep the lock for ever. */
+static void run_leave_terminal(const struct run *run)
 {
-    int64_t at_ms = clock_earlier(run->end.cancel.at_ms, clock_now_ms() + RUN_LINGER_MS);
-    run->end.cancel = (struct run_end_cancel){.at_ms = at_ms, .signo = signo, .group = group};
+    if (run->parent.pipe.gate_fd >= 0 && setsid() > 0) {
+        child_end(&run->child, SIGCONT);
+    }
+}
+
+/* For a command that has left processes behind. */
+static void run_check_steps(struct run *run)
+{
+    cancellation_check_steps(&run->cancellation);
+    if (run->ended_at_ms == CLOCK_NEVER_MS) {
+        return; /* a typed key might be in flight */
+    }
+    if (run->cancellation.has_steps) {
+        run_leave_terminal(run);
+    }
+    if (cancellation_is_insistent(&run->cancellation)) {
+        run->end.insisted_at_ms = clock_earlier(run->end.insisted_at_ms, clock_now_ms());
+    }
 }
 
 /* --- what the command and the parent do ------------------------------------------------------- */
@@ -99,10 +117,7 @@ static void run_note_end(struct run *run)
 {
     run->ended_at_ms = clock_now_ms();
     run->typed_by_ms = CLOCK_NEVER_MS;
-    int signo = cancellation_find_forwarded(&run->cancellation);
-    if (signo != 0 && !run->holder.args->lets_go) {
-        run_cancel(run, signo, run->child.pid);
-    }
+    cancellation_note_end(&run->cancellation);
 }
 
 static void run_look_at_child(struct run *run)
@@ -166,23 +181,29 @@ static void run_lose_parent(struct run *run)
 /* Whether a signal would interrupt the job. Without -o, background processes are part of it. */
 static bool run_is_working(const struct run *run)
 {
-    return !run->child.has_ended || (run->has_leftovers && !run->holder.args->lets_go);
+    if (!run->child.has_ended) {
+        return true;
+    }
+    return run->has_leftovers &&
+           (!run->holder.args->lets_go || cancellation_awaits_steps(&run->cancellation));
 }
 
 static void run_forward(struct run *run, int signo)
 {
+    if (!run_is_working(run)) {
+        return;
+    }
     /* Once rlock terminates the job, a process that loses its parent must not become a server. */
     if (signo != SIGWINCH && run->end.cause == RUN_END_NONE) {
         cancellation_spare_servers(&run->cancellation);
     }
-    child_forward(&run->child, signo);
     if (!run->child.has_ended) {
+        child_forward(&run->child, signo);
         cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
     } else if (signals_is_stop(signo)) {
-        if (run_is_working(run)) {
-            cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
-        }
-        run_cancel(run, signo, /* group= */ 0);
+        cancellation_forward(&run->cancellation, signo);
+    } else {
+        child_forward(&run->child, signo);
     }
 }
 
@@ -225,11 +246,10 @@ static void run_take_signals(struct run *run)
             run_look_at_child(run);
             continue;
         }
-        if (was_working) {
-            cancellation_note(&run->cancellation, signo, CANCELLATION_BROADCAST);
-        }
         if (run->is_released) { /* before that, the parent passes them on */
             run_forward(run, signo);
+        } else if (was_working) {
+            cancellation_note(&run->cancellation, signo, CANCELLATION_BROADCAST);
         }
     }
     while ((signo = signals_next(signals)) != 0) {
@@ -248,7 +268,7 @@ static int64_t run_release_parent_at_ms(const struct run *run)
         return run->ended_at_ms;
     }
     /* The parent waits for terminated processes, so that the lock is free when rlock exits. */
-    if (run->end.cause != RUN_END_NONE || run->end.cancel.at_ms != CLOCK_NEVER_MS) {
+    if (run->end.cause != RUN_END_NONE || run->end.insisted_at_ms != CLOCK_NEVER_MS) {
         return CLOCK_NEVER_MS;
     }
     /* The end of rlock can make systemd or a container runtime kill the steps. */
@@ -280,17 +300,6 @@ static void run_leave_output(struct run *run)
     int64_t max_ms = run->is_released ? 0 : due_at_ms - clock_now_ms(); /* only the parent waits */
     run->has_left_output = text_flush_warnings(max_ms);
     child_leave_standard_fds(run->has_left_output ? STDERR_FILENO : STDOUT_FILENO);
-}
-
-/* No shell can continue a background process once the parent has ended. When the keeper has left
- * the terminal's session, their groups are orphaned, as under flock(1): they get EIO from the
- * terminal instead of a stop. One that is stopped already would keep the lock for ever. */
-static void run_leave_terminal(const struct run *run)
-{
-    if (run->parent.pipe.gate_fd >= 0) {
-        (void)setsid();
-        child_end(&run->child, SIGCONT);
-    }
 }
 
 /* The parent ends with the command. */
@@ -358,7 +367,7 @@ static int64_t run_wake_at_ms(const struct run *run)
         at_ms = clock_earlier(at_ms, run->look_at_ms);
     }
     if (run->end.cause == RUN_END_NONE) {
-        at_ms = clock_earlier(at_ms, cancellation_due_at_ms(&run->cancellation, run->ended_at_ms));
+        at_ms = clock_earlier(at_ms, cancellation_due_at_ms(&run->cancellation));
     }
     at_ms = clock_earlier(at_ms, run->typed_by_ms);
     return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
@@ -391,7 +400,7 @@ static void run_turn(struct run *run)
         run_note_end(run);
     }
     if (run->has_leftovers && run->end.cause == RUN_END_NONE) {
-        cancellation_check_steps(&run->cancellation, run->ended_at_ms);
+        run_check_steps(run);
     }
     if (run->must_continue) {
         run_continue(run);

@@ -27,13 +27,13 @@ struct run_end run_end_begin(struct lock_holder *holder, struct child *child,
                             .child = child,
                             .cancellation = cancellation,
                             .parent_killed_at_ms = CLOCK_NEVER_MS,
-                            .cancel.at_ms = CLOCK_NEVER_MS,
+                            .insisted_at_ms = CLOCK_NEVER_MS,
                             .killed_at_ms = CLOCK_NEVER_MS};
 }
 
 /* --- when signals are due --------------------------------------------------------------------- */
 
-/* The cause for which TERM is due, now or in the future. */
+/* The cause for which a signal is due, now or in the future. */
 static enum run_end_cause run_end_find_cause(const struct run_end *end)
 {
     if (end->parent_killed_at_ms != CLOCK_NEVER_MS) {
@@ -42,20 +42,19 @@ static enum run_end_cause run_end_find_cause(const struct run_end *end)
     if (end->holder->state == HOLDER_LOST) {
         return RUN_END_LOSS;
     }
-    if (end->cancel.at_ms <= clock_now_ms()) {
+    if (end->insisted_at_ms + end->holder->args->kill_after_ms <= clock_now_ms()) {
         return RUN_END_CANCEL;
     }
     return RUN_END_RISK;
 }
 
-/* The earliest of the events after which the time of -k begins. */
+/* The earliest of the events that call for TERM at once. */
 static int64_t run_end_event_at_ms(const struct run_end *end)
 {
-    int64_t at_ms = clock_earlier(end->parent_killed_at_ms, end->cancel.at_ms);
     if (end->holder->state == HOLDER_LOST) {
-        return clock_earlier(at_ms, end->holder->lost_at_ms);
+        return clock_earlier(end->parent_killed_at_ms, end->holder->lost_at_ms);
     }
-    return at_ms;
+    return end->parent_killed_at_ms;
 }
 
 static int64_t run_end_term_at_ms(const struct run_end *end)
@@ -77,7 +76,8 @@ static int64_t run_end_kill_lead_ms(int64_t span_ms)
 /* When the time of -k has passed. */
 static int64_t run_end_grace_until_ms(const struct run_end *end)
 {
-    return run_end_event_at_ms(end) + end->holder->args->kill_after_ms;
+    return clock_earlier(run_end_event_at_ms(end), end->insisted_at_ms) +
+           end->holder->args->kill_after_ms;
 }
 
 static int64_t run_end_kill_at_ms(const struct run_end *end)
@@ -129,30 +129,8 @@ static void run_end_continue(const struct run_end *end)
     }
 }
 
-/* A process that has received a stop signal might be cleaning up, which TERM would interrupt. */
-static void run_end_terminate_leftovers(const struct run_end *end)
-{
-    const struct run_end_cancel *cancel = &end->cancel;
-    int signo = end->holder->args->end_signo;
-    if (signals_is_stop(cancel->signo)) {
-        descendants_terminate_unaware(child_scope(end->child), cancel->group, cancel->signo, signo);
-    } else {
-        child_end(end->child, signo);
-    }
-    run_end_continue(end);
-    if (!end->holder->args->is_quiet) {
-        char name[SIGNALS_NAME_CAP];
-        text_warn("terminating the processes that the command has left behind after %s",
-                  signals_name(cancel->signo, name));
-    }
-}
-
 static void run_end_terminate(const struct run_end *end)
 {
-    if (end->cause == RUN_END_CANCEL) {
-        run_end_terminate_leftovers(end);
-        return;
-    }
     char name[SIGNALS_NAME_CAP];
     child_end(end->child, end->holder->args->end_signo);
     run_end_continue(end);
@@ -212,9 +190,7 @@ void run_end_settle(struct run_end *end)
     }
     if (end->cause == RUN_END_NONE) {
         end->cause = run_end_find_cause(end);
-        if (end->cancel.at_ms == CLOCK_NEVER_MS) { /* otherwise the job has been signalled */
-            cancellation_spare_servers(end->cancellation);
-        }
+        cancellation_spare_servers(end->cancellation);
     }
     if (now_ms >= run_end_kill_at_ms(end)) {
         run_end_kill(end, now_ms);

@@ -16,7 +16,8 @@
  * remaining steps are not taken.
  *
  * For every other cause, TERM is sent at once, and KILL after the time of -k, or earlier if the
- * lease would expire first. With `has_no_holder`, KILL is sent at once.
+ * lease would expire first. With `has_no_holder`, KILL is sent at once. A cancelled job gets only
+ * KILL from here, because its steps have had their signal (cancellation.h).
  */
 
 #include "proto/cli/lock/cancellation.h"
@@ -28,14 +29,7 @@ enum run_end_cause {
     RUN_END_RISK,   /* the lease has not been renewed in time */
     RUN_END_LOSS,   /* the lock is lost; that includes --max-hold */
     RUN_END_PARENT, /* the parent process was killed */
-    RUN_END_CANCEL, /* the command has ended after a stop signal, and has left processes behind */
-};
-
-/* A request to terminate the processes that the command has left behind. */
-struct run_end_cancel {
-    int64_t at_ms;
-    int signo;   /* the forwarded signal */
-    pid_t group; /* the process group that has received the signal; 0: all descendants have */
+    RUN_END_CANCEL, /* the steps of a cancelled job have outlasted the time of -k */
 };
 
 /* The instant of an event that has not happened is CLOCK_NEVER_MS. */
@@ -43,8 +37,8 @@ struct run_end {
     struct lock_holder *holder;
     struct child *child;
     const struct cancellation *cancellation;
-    int64_t parent_killed_at_ms;  /* set by the caller */
-    struct run_end_cancel cancel; /* set by the caller */
+    int64_t parent_killed_at_ms; /* set by the caller */
+    int64_t insisted_at_ms;      /* see cancellation_is_insistent(); set by the caller */
     /* The parent was killed while the daemon was down, so the next daemon releases the lock as
      * soon as it starts. Set by the caller. */
     bool has_no_holder;

@@ -24,7 +24,8 @@ enum { DESCENDANTS_CHILDREN_MAX = 1024 };
 
 struct relative {
     pid_t pid, parent;
-    bool is_spared; /* outside the scope */
+    bool is_spared;  /* outside the scope */
+    bool is_unaware; /* selected by descendants_terminate_unaware() */
 };
 
 /* The descendants at one moment. Each comes after its parent. */
@@ -35,6 +36,11 @@ struct family {
 
 static pid_t descendants_known_group;     /* see descendants_set_group(); 0: none */
 static struct family descendants_servers; /* see descendants_spare_servers() */
+/* The process groups that descendants_terminate_unaware() has signalled. */
+static struct {
+    pid_t *groups;
+    size_t n;
+} descendants_terminated;
 
 /* --- finding ---------------------------------------------------------------------------------- */
 
@@ -168,10 +174,13 @@ static bool descendants_are_in_known_group(void)
 }
 
 /* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
- * that also ignores TERM has chosen that itself, as a cleanup does. */
+ * that also ignores TERM, or INT without QUIT, has chosen that itself, as a cleanup does. */
 static bool descendants_is_shielded(pid_t pid, int signo)
 {
-    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
+    if (proc_ignores(pid, SIGTERM) || (signo == SIGINT && !proc_ignores(pid, SIGQUIT))) {
+        return false;
+    }
+    return proc_ignores(pid, signo);
 }
 
 /* If rlock itself runs under nohup(1), all descendants ignore HUP. */
@@ -180,21 +189,23 @@ static bool descendants_is_under_nohup(pid_t pid)
     return descendants_is_shielded(pid, SIGHUP) && !proc_ignores(getpid(), SIGHUP);
 }
 
+static bool descendants_has_received(pid_t pid, const struct descendants_steps *steps)
+{
+    bool is_reached = steps->reach == DESCENDANTS_REACH_ALL ||
+                      (steps->reach == DESCENDANTS_REACH_GROUP && getpgid(pid) == steps->group);
+    return is_reached && !descendants_is_shielded(pid, steps->signo);
+}
+
 static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
 {
-    bool is_shielded = descendants_is_shielded(one->pid, steps->signo);
-    if (one->is_spared || (is_shielded && !steps->includes_shielded)) {
+    if (one->is_spared) {
         return false;
     }
     /* A process that has received the signal might be cleaning up, however it was started. */
-    bool is_in_group = getpgid(one->pid) == steps->group;
-    if (!is_shielded && (steps->has_reached_all || (steps->has_reached_group && is_in_group))) {
+    if (steps->includes_servers || descendants_has_received(one->pid, steps)) {
         return true;
     }
-    if (steps->spares_nohup && descendants_is_under_nohup(one->pid)) {
-        return false;
-    }
-    return getsid(one->pid) == steps->session;
+    return getsid(one->pid) == steps->session && !descendants_is_under_nohup(one->pid);
 }
 
 void descendants_spare_servers(const struct descendants_steps *steps)
@@ -333,36 +344,77 @@ void descendants_signal_children(enum descendants_scope scope, int signo)
     free(family.members);
 }
 
-void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo,
-                                   int end_signo)
+static void descendants_terminate(pid_t pid, int end_signo)
 {
-    struct family family = descendants_find(scope);
-    for (size_t i = 0; i < family.n; i++) {
-        const struct relative *one = &family.members[i];
-        bool has_received = group == 0 || getpgid(one->pid) == group;
-        if (!one->is_spared && (!has_received || proc_ignores(one->pid, signo))) {
-            descendants_kill(one->pid, proc_ignores(one->pid, end_signo) ? SIGTERM : end_signo);
-        }
-    }
-    free(family.members);
+    (void)kill(pid, proc_ignores(pid, end_signo) ? SIGTERM : end_signo);
+    (void)kill(pid, SIGCONT); /* a stopped process would not act on the signal */
 }
 
-void descendants_terminate_unaware_steps(const struct descendants_steps *steps)
+static bool descendants_was_terminated(pid_t group)
 {
-    if (steps->has_reached_all) {
+    for (size_t i = 0; i < descendants_terminated.n; i++) {
+        if (descendants_terminated.groups[i] == group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False: no memory. */
+static bool descendants_note_terminated(pid_t group)
+{
+    size_t n = descendants_terminated.n;
+    pid_t *groups = reallocarray(descendants_terminated.groups, n + 1, sizeof(*groups));
+    if (groups == NULL) {
+        return false;
+    }
+    groups[n] = group;
+    descendants_terminated.groups = groups;
+    descendants_terminated.n = n + 1;
+    return true;
+}
+
+/* Selects the member, and its descendants in `group` that have missed the signal, too. */
+static void descendants_select_unaware(struct family *family, size_t at, pid_t group,
+                                       const struct descendants_steps *steps)
+{
+    struct relative *one = &family->members[at];
+    char name[PROC_NAME_CAP];
+    if (getpgid(one->pid) != group || descendants_has_received(one->pid, steps) ||
+        !descendants_is_step(one, steps)) {
         return;
     }
+    one->is_unaware = true;
+    /* timeout(1) passes the signal on to its group, where a later copy would hit the cleanup. */
+    if (strcmp(proc_name(one->pid, name), "timeout") == 0) {
+        return;
+    }
+    for (size_t i = at + 1; i < family->n; i++) {
+        if (family->members[i].parent == one->pid) {
+            descendants_select_unaware(family, i, group, steps);
+        }
+    }
+}
+
+pid_t descendants_terminate_unaware(const struct descendants_steps *steps, int end_signo)
+{
     struct family family = descendants_find(steps->scope);
+    pid_t first = 0;
+    for (size_t i = 0; i < family.n && family.members[i].parent == getpid(); i++) {
+        pid_t group = getpgid(family.members[i].pid);
+        if (!descendants_was_terminated(group)) {
+            descendants_select_unaware(&family, i, group, steps);
+        }
+    }
     for (size_t i = 0; i < family.n; i++) {
         const struct relative *one = &family.members[i];
-        /* Outside the group, a parent such as timeout(1) or rlock passes the signal on. */
-        bool is_unaware =
-            getpgid(one->pid) == steps->group ? !steps->has_reached_group : one->parent == getpid();
-        if (is_unaware && descendants_is_step(one, steps)) {
-            descendants_kill(one->pid, SIGTERM);
+        if (one->is_unaware && descendants_note_terminated(getpgid(one->pid))) {
+            descendants_terminate(one->pid, end_signo);
+            first = first != 0 ? first : one->pid;
         }
     }
     free(family.members);
+    return first;
 }
 
 /* Reaps descendants that have ended. False: none is left. */

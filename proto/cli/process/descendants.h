@@ -33,11 +33,6 @@ void descendants_signal(enum descendants_scope scope, pid_t group, int signo);
 void descendants_signal_group(enum descendants_scope scope, pid_t group, int signo);
 /* Sends the signal to the children of this process, but not to their descendants. */
 void descendants_signal_children(enum descendants_scope scope, int signo);
-/* Sends `end_signo` to each descendant that is unaware of the earlier signal `signo`: it is not in
- * the process group that has received the signal (0: all descendants have), or it ignores the
- * signal. A descendant that ignores `end_signo`, too, gets TERM. */
-void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo,
-                                   int end_signo);
 
 /* Kills and reaps descendants until none is left. */
 void descendants_end_all(enum descendants_scope scope);
@@ -47,16 +42,21 @@ pid_t descendants_find_child(enum descendants_scope scope);
 /* Whether there are descendants, and the scope leaves out all of them. */
 bool descendants_are_spared(enum descendants_scope scope);
 
-/* Selects the descendants that are steps of a cancelled job. A server is no step if it has escaped
- * the signal by leaving the session, or was started with the signal ignored. */
+/* The descendants to which a signal was sent, apart from the job's command. */
+enum descendants_reach {
+    DESCENDANTS_REACH_NONE = 1,
+    DESCENDANTS_REACH_GROUP, /* the members of the command's process group */
+    DESCENDANTS_REACH_ALL,
+};
+
+/* Selects the descendants that are steps of a cancelled job. The others are servers: they have
+ * missed the signal, and have left the session or run under nohup(1). */
 struct descendants_steps {
     enum descendants_scope scope;
-    pid_t session, group;   /* of the job's command */
-    int signo;              /* the signal that has cancelled the job */
-    bool has_reached_group; /* the whole group is known to have received the signal */
-    bool has_reached_all;   /* all descendants are known to have received the signal */
-    bool includes_shielded; /* a process that ignores the signal but not TERM is a step, too */
-    bool spares_nohup;      /* a process under nohup(1) that has missed the signal is a server */
+    pid_t session, group; /* of the job's command */
+    int signo;            /* the signal that has cancelled the job */
+    enum descendants_reach reach;
+    bool includes_servers; /* every descendant in the scope counts as a step */
 };
 
 /* The pid of a step; 0: none is left. */
@@ -65,5 +65,8 @@ pid_t descendants_find_step(const struct descendants_steps *steps);
  * is no step, and its parent has ended: a process that a step still supervises is part of the job.
  * A process that loses its parent later becomes a server only by another call. */
 void descendants_spare_servers(const struct descendants_steps *steps);
-/* Sends TERM to the steps that might have missed the signal. */
-void descendants_terminate_unaware_steps(const struct descendants_steps *steps);
+/* Sends `end_signo` to the steps that have missed the signal and lost their parent, and to their
+ * descendants in the same process group. A step that still has its parent might be part of a
+ * cleanup. A process group is signalled by only one call. A step that ignores `end_signo` gets
+ * TERM. Returns the pid of one of these steps; 0: none. */
+pid_t descendants_terminate_unaware(const struct descendants_steps *steps, int end_signo);

@@ -71,14 +71,13 @@ class TestCommands(Stage):
 
     def test_a_server_of_a_deploy_does_not_keep_the_lock(self):
         self.provide("deploy", "exec 3<&0; cat <&3 &")
-        for name in ["deploy", "first-run"]:
-            deploy = self.one.start("VERSION=1\n" + example(name))
-            self.assertEqual(deploy.wait(), 0)
-            self.two.await_free("deploy/web")
-            deploy.stdin.write("the server runs\n")
-            deploy.stdin.flush()
-            self.expect_line(deploy, "the server runs")
-            self.finish(deploy)
+        deploy = self.one.start("VERSION=1\n" + example("deploy-server"))
+        self.assertEqual(deploy.wait(), 0)
+        self.two.await_free("deploy/web")
+        deploy.stdin.write("the server runs\n")
+        deploy.stdin.flush()
+        self.expect_line(deploy, "the server runs")
+        self.finish(deploy)
 
     def test_the_next_deploy_waits_for_the_cleanup_of_a_cancelled_one(self):
         """As under flock, the step keeps the lock after its script has died."""
@@ -89,7 +88,7 @@ class TestCommands(Stage):
             'while [ "$1" = 1 ]; do sleep .1; done; ls cleaned',
         )
         flock = 'flock lock ./deploy "$VERSION"'
-        for line in [example("deploy"), flock]:
+        for line in [example("deploy"), example("deploy-server"), flock]:
             first = self.one.start(f"VERSION=1; exec {line}")
             self.expect_line(first, "works")
             os.killpg(first.pid, signal.SIGTERM)

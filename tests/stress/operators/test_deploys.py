@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""The recipe for deploys in real time: it is cancelled after it has started a server through the
-real pm2, which must be in $PATH, and it meets a failover under Sentinel with all defaults."""
+"""The recipes for deploys in real time: they are cancelled after they have started a server through
+the real pm2, which must be in $PATH, and one meets a failover under Sentinel with all defaults."""
 
 import signal
+import subprocess
 import sys
 import time
 import unittest
@@ -22,16 +23,19 @@ DEPLOY = """if [ "$1" = 2 ]; then flock -n step.lock echo alone || echo overlap;
 pm2 start server.js >/dev/null
 step
 echo deployed"""
-STEP = """exec 9>step.lock 2>&-; flock 9; trap 'echo cleans up; exec cat' TERM
+STEP = """exec 9>step.lock 2>&-; flock 9; trap 'echo cleans up; exec cat' TERM INT
 echo works; while :; do sleep 0.05; done"""
+LONG_CLEANUP = 7  # seconds, which is beyond the default of -k
 
 
-class TestDeploys(Outage):
+class Cancellation:
+    """Cancels the deploy of RECIPE with SIGNAL."""
+
     def environment(self, **variables):
         return super().environment(PM2_HOME=str(self.directory / "pm2"), **variables)
 
     def start_deploy(self, host, version):
-        return host.start(f"VERSION={version}; exec {example('deploy')}")
+        return host.start(f"VERSION={version}; exec {self.RECIPE}")
 
     def server_pid(self):
         return int(self.hosts[0].run("pm2 pid server"))
@@ -48,33 +52,68 @@ class TestDeploys(Outage):
         self.pid = self.server_pid()
         second = self.start_deploy(self.hosts[1], 2)
         self.hosts[1].await_waiters("deploy/web", 1)
-        first.terminate()
+        first.send_signal(self.SIGNAL)
         self.expect_line(first, "cleans up")
-        self.assertIn('"deploy/web" stays locked while pid', first.stdout.readline())
+        with self.assertRaises(subprocess.TimeoutExpired):
+            first.wait(LONG_CLEANUP)
         self.assertIsNone(second.poll())
         return first, second
 
-    def expect_next_deploy_and_server(self, second):
+    def expect_next_deploy(self, second):
         self.expect_line(second, "alone")
         self.finish(second)
+
+    def expect_server(self):
         self.assertEqual(self.server_pid(), self.pid)  # pm2 has not restarted it either
         self.assertTrue(Path(f"/proc/{self.pid}").exists())
 
     def test_next_deploy_waits_for_the_cleanup(self):
         first, second = self.cancel_deploy()
-        self.finish(first, 128 + signal.SIGTERM)
-        self.expect_next_deploy_and_server(second)
+        self.finish(first, 128 + self.SIGNAL)
+        self.expect_server()
+        if not self.SPARES_SERVER:
+            self.assertIsNone(second.poll())
+            self.hosts[0].run("pm2 kill")
+        self.expect_next_deploy(second)
 
-    def test_second_sigterm_terminates_only_the_step(self):
+    def expect_termination(self, second):
+        self.expect_next_deploy(second)
+        if self.SPARES_SERVER:
+            self.expect_server()
+        else:
+            self.assertFalse(Path(f"/proc/{self.pid}").exists())
+
+    def test_second_signal_terminates_what_keeps_the_lock(self):
         first, second = self.cancel_deploy()
-        first.terminate()
-        self.assertEqual(first.wait(), 128 + signal.SIGTERM)
-        self.expect_next_deploy_and_server(second)
+        first.send_signal(self.SIGNAL)
+        self.assertEqual(first.wait(), 128 + self.SIGNAL)
+        self.expect_termination(second)
 
-    def test_sigkill_terminates_only_the_step(self):
+    def test_sigkill_terminates_what_keeps_the_lock(self):
         first, second = self.cancel_deploy()
         first.kill()
-        self.expect_next_deploy_and_server(second)
+        self.expect_termination(second)
+
+
+class TestPlainDeploy(Cancellation, Outage):
+    RECIPE, SIGNAL, SPARES_SERVER = example("deploy"), signal.SIGTERM, False
+
+
+class TestInterruptedPlainDeploy(TestPlainDeploy):
+    SIGNAL = signal.SIGINT
+
+
+class TestDeployOfAServer(Cancellation, Outage):
+    RECIPE, SIGNAL, SPARES_SERVER = example("deploy-server"), signal.SIGTERM, True
+
+
+class TestInterruptedDeployOfAServer(TestDeployOfAServer):
+    SIGNAL = signal.SIGINT
+
+
+class TestFailover(Outage):
+    def start_deploy(self, host, version):
+        return host.start(f"VERSION={version}; exec {example('deploy')}")
 
     def test_deploy_survives_a_failover(self):
         """A command with a short ttl shows that the failover is long enough to matter."""

@@ -69,7 +69,7 @@ class CommandTest(unittest.TestCase):
         self.keep_lock_as_command()
 
     def test_server(self) -> None:
-        line = example("first-run").partition("#")[0]
+        line = "VERSION=1; " + example("deploy-server")
         for host in FIRST_HOST, OTHER_HOST:
             home = self.new_home(host)
             home.write_script("deploy", START)

@@ -277,7 +277,7 @@ static const struct {
     {"-c 'setsid " CLEANS_UP "; true'", signal_all, SIGTERM},
     /* These two signals miss the step, because timeout(1) has its own process group, and because
      * only the shell gets SIGUSR1. */
-    {"-c 'timeout 600 " CLEANS_UP "; true'", signal_rlock, SIGTERM},
+    {"-c 'timeout 600 " IGNORES "; true'", signal_rlock, SIGTERM},
     {"-c '" CLEANS_UP "; true'", signal_rlock, SIGUSR1},
 };
 
@@ -291,40 +291,8 @@ START_TEST(test_standby_waits_for_the_steps)
     command_expect(run, "rlock: \"job\" stays locked while pid ");
     await_refusals(standby);
     command_close_input(run);
-    job_expect_end(run, 128 + steps[_i].signo, "*, or press Ctrl-C\n");
+    job_expect_end(run, 128 + steps[_i].signo, "*, or press Ctrl-C\n*");
     job_expect_end(standby, 0, "worked\n");
-}
-END_TEST
-
-#define SHORT_GRACE "exec rlock run -q --once-per 1d -k 0.1 job "
-
-static const struct {
-    const char *line;
-    int signo;
-} missed_steps[] = {
-    {SHORT_GRACE "-c 'timeout 600 sh -c \"echo up; exec cat\"; true'", SIGTERM},
-    {SHORT_GRACE "-c 'sh -c \"echo up; exec cat\"; true'", SIGUSR1},
-};
-
-START_TEST(test_step_that_has_missed_the_signal_is_terminated)
-{
-    struct command *run = job_start_line(first, missed_steps[_i].line);
-    command_expect(run, "up\n");
-    command_signal(run, missed_steps[_i].signo);
-    job_expect_end(run, 128 + missed_steps[_i].signo, "");
-}
-END_TEST
-
-/* The message comes after the time of -k, so that time does not limit the cleanup. */
-START_TEST(test_second_signal_terminates_the_steps)
-{
-    struct command *run =
-        job_start_line(first, "exec rlock run --once-per 1d -k 0.1 job -c '" CLEANS_UP "; true'");
-    command_expect(run, "up\n");
-    command_signal(run, SIGTERM);
-    command_expect(run, "stays locked while pid ");
-    command_signal(run, SIGTERM);
-    job_expect_end(run, 128 + SIGTERM, "*");
 }
 END_TEST
 
@@ -336,7 +304,6 @@ static const struct {
 } servers[] = {
     {"exec rlock run --once-per 1d --on-success job " SERVER("setsid"), SIGTERM},
     {"exec rlock run --once-per 1d --on-success job " SERVER("nohup"), SIGHUP},
-    {"exec rlock run -o job -c '" IGNORES "; true'", SIGTERM},
 };
 
 START_TEST(test_server_of_a_cancelled_job_is_left_alone)
@@ -355,7 +322,7 @@ END_TEST
 START_TEST(test_exit_status_alone_does_not_terminate_a_server)
 {
     struct command *run = job_start_line(
-        first, "mkfifo up; " SHORT_GRACE
+        first, "mkfifo up; exec rlock run -q --once-per 1d -k 0.1 job "
                "-c 'exec 3<&0; nohup sh -c \"echo >up; exec cat\" <&3 & cat up; exit 143'");
     command_expect(run, "\n");
     AWAIT(scene_stat("unlocks") == 1);
@@ -514,9 +481,6 @@ Suite *test_rlock_endings_suite(void)
     tcase_add_test(tcase, test_cancelled_background_work_is_no_success);
     tcase_add_test(tcase, test_cancelled_plain_command_is_silent);
     tcase_add_loop_test(tcase, test_standby_waits_for_the_steps, 0, COUNT(steps));
-    tcase_add_loop_test(tcase, test_step_that_has_missed_the_signal_is_terminated, 0,
-                        COUNT(missed_steps));
-    tcase_add_test(tcase, test_second_signal_terminates_the_steps);
     tcase_add_loop_test(tcase, test_server_of_a_cancelled_job_is_left_alone, 0, COUNT(servers));
     tcase_add_test(tcase, test_exit_status_alone_does_not_terminate_a_server);
     suite_add_tcase(suite, tcase);

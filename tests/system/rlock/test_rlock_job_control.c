@@ -192,7 +192,7 @@ static const struct job_row job_own_rows[] = {
     {"bash -c '$L work 0 && ask'", {"<running.", CTRL_C, ANSWER, "=0"}},
     /* The key cancels the job, so the lock is free afterwards. */
     {"$L sh -c 'trap \"\" INT; sleep 600 & trap - INT; exec work 0'",
-     {"<running.", CTRL_C, "<left behind after", "=0", ">rlock run -n k true\n", "=0"}},
+     {"<running.", CTRL_C, "<has missed SIGINT", "=0", ">rlock run -n k true\n", "=0"}},
     /* The command gets the key once, also if a wrapper passes signals on. */
     {"$L count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},
     {"$L $M count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},

@@ -3,7 +3,7 @@
 
 /*
  * Tests the signals that people send to a service under `rlock run`, and that a cancelled job
- * leaves no process behind that keeps the lock.
+ * with -k leaves no process behind. test_rlock_cleanup.c has the other cancellations.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -78,6 +78,12 @@ END_TEST
 
 /* --- a cancelled job -------------------------------------------------------------------------- */
 
+static void cancellation_open(void)
+{
+    scene_open_still_default();
+    scene_follow_waits();
+}
+
 /* Prints its pid once it is ready for signals. */
 #define SERVER "sh -c 'echo $$; exec sleep 600'"
 #define IDLE "while :; do sleep 0.01; done"
@@ -101,7 +107,7 @@ START_TEST(test_cancelled_job_leaves_nothing_behind)
         rlock_start("run", "-k", "10m", "k", "sh", "-c", cancellations[_i].script, NULL);
     pid_t server = read_pid(run);
     command_signal(run, cancellations[_i].signo);
-    command_expect(run, "rlock: terminating the processes that the command has left behind after");
+    command_expect(run, "rlock: terminating pid ");
     ck_assert_int_eq(command_wait(run), cancellations[_i].status);
     ck_assert_int_ne(kill(server, 0), 0);
     expect_free();
@@ -130,7 +136,7 @@ START_TEST(test_cleanup_is_not_interrupted)
         rlock_start("run", "-k", "10m", "k", "sh", "-c", "sh -c \"$0\"; :", child, NULL);
     command_expect(run, "up\n");
     command_signal(run, SIGTERM);
-    command_expect(run, "has left behind after SIGTERM\n");
+    command_expect(run, "of the cancelled job runs");
     ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
     command_type(run, "go on\n");
     command_expect(run, "clean\n");
@@ -161,7 +167,7 @@ Suite *test_rlock_signals_suite(void)
     tcase_add_test(tcase, test_signals_reach_the_main_process);
     tcase_add_test(tcase, test_signal_ends_the_wait);
     tcase_add_test(tcase, test_hold_releases_in_order);
-    tcase = scene_case(suite, "cancellation", scene_open_default);
+    tcase = scene_case(suite, "cancellation", cancellation_open);
     tcase_add_loop_test(tcase, test_cancelled_job_leaves_nothing_behind, 0, COUNT(cancellations));
     tcase_add_test(tcase, test_stubborn_process_is_killed);
     tcase_add_test(tcase, test_cleanup_is_not_interrupted);

@@ -48,8 +48,8 @@ struct client_config {
     int64_t connections_max;
     int64_t held_per_connection_max, waiting_per_connection_max, locks_per_user_max; /* for hello */
     int64_t attempts_per_user_max; /* bounds the queries for watched keys */
-    bool tells_holder;             /* other hosts are allowed to know who holds a key here */
-    bool tells_command;            /* they are also allowed to know its command and note */
+    bool tells_holder;             /* other hosts and users can see who holds a key here */
+    bool tells_command;            /* they can also see its command and note */
     int64_t history_max;           /* ended locks that are remembered */
     bool logs_grants;              /* each ended lock is a line of the log */
     struct client_setup setup;

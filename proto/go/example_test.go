@@ -66,8 +66,8 @@ func ExampleClient_Lock() {
 	// <nil>
 }
 
-// The present leader, on whichever host. The note of a holder on another host is empty unless that
-// host sets `[lease] describe = yes`.
+// The present leader, on whichever host. The note of another host or user is empty unless the
+// holder's host sets `[lease] describe = yes`.
 func ExampleClient_Call() {
 	client := rlock.NewClient("")
 	defer client.Close()

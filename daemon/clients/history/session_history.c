@@ -12,6 +12,7 @@
 #include "daemon/base/text.h"
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/claim.h"
@@ -157,21 +158,24 @@ static void session_history_end_query(struct session_history_query *query)
     history_search_end(&query->search);
 }
 
-/* A uid means nothing on another host, so that host gets the user's name. It gets the command only
- * if lease.describe allows that. */
+static enum holder_view session_history_view(const struct session_history_query *query,
+                                             const struct history_record *record)
+{
+    struct session *asker = query->request->session;
+    return holder_view(client_context_of(asker), asker, (uid_t)record->uid);
+}
+
+/* A uid means nothing on another host, so that host gets the user's name. */
 static void session_history_print_process(struct print *print, struct session_history_query *query,
                                           const struct history_record *record)
 {
-    const struct session *asker = query->request->session;
-    bool is_for_other = session_replies_to_daemon(asker);
-    if (is_for_other) {
+    if (session_replies_to_daemon(query->request->session)) {
         print_optional(print, "user", session_history_name_user(query, (uint32_t)record->uid));
     } else {
         print_number(print, "uid", record->uid);
     }
     print_positive(print, "pid", record->pid);
-    if (record->command_len > 0 &&
-        (!is_for_other || client_context_of(asker)->config.tells_command)) {
+    if (record->command_len > 0 && session_history_view(query, record) == HOLDER_VIEW_ALL) {
         print_member(print, "command", record->command, record->command_len);
     }
 }
@@ -199,18 +203,21 @@ static void session_history_print_record(struct buf *out, struct session_history
     print_buf_close(out, &print);
 }
 
-/* Prints a page of the search's records. Returns the `before` of the next page; 0: none follows. */
+/* Prints a page of the search's records. Returns the `before` of the next page; 0: none follows.
+ * Hidden records count for the page's length, which bounds the work. */
 static uint64_t session_history_print_page(struct buf *out, struct session_history_query *query)
 {
     const struct request *request = query->request;
     struct history_record record;
     size_t start_len = out->len;
-    for (int64_t n_printed = 0; history_next(&query->search, &record); n_printed++) {
-        if (n_printed == request->history.page_len ||
+    for (int64_t n_found = 0; history_next(&query->search, &record); n_found++) {
+        if (n_found == request->history.page_len ||
             status_is_page_full(out, start_len, request->session)) {
             return query->search.last->number + 1;
         }
-        session_history_print_record(out, query, &record);
+        if (session_history_view(query, &record) != HOLDER_VIEW_NONE) {
+            session_history_print_record(out, query, &record);
+        }
     }
     return 0;
 }

@@ -84,9 +84,7 @@ struct log_limit *account_log_limit(struct user *user, enum account_log kind, en
     return log_is_due(limit, account_log_rates[kind].every_ms, level) ? limit : NULL;
 }
 
-/* In a container with its own users, the kernel shows this uid for all users that have none
- * there. */
-static bool account_is_anybody(uid_t uid)
+bool account_is_anybody(uid_t uid)
 {
     unsigned first = 0, outer = 0, count = 0;
     if (uid != ACCOUNT_OVERFLOW_UID) {

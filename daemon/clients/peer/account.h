@@ -39,6 +39,9 @@ void account_forget_all(struct user_set *set);
  * there is to be no line. */
 struct log_limit *account_log_limit(struct user *user, enum account_log kind, enum log_level level);
 
+/* Whether the uid stands for many users. If the daemon runs in a user namespace, the kernel reports
+ * one uid for all users outside it. */
+bool account_is_anybody(uid_t uid);
 /* Root and the daemon's own user, who could stop the daemon anyway. */
 bool account_is_owner(const struct user *user);
 

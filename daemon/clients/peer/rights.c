@@ -106,6 +106,7 @@ static void rights_look_up(struct rights *rights)
     rights_close(rights);
     rights->edition = rights->book->edition;
     rights->is_owner = rights->is_admin = account_is_owner(rights->process->user);
+    rights->is_anybody = account_is_anybody(person.creds->uid);
     if (!rights->is_owner) {
         person.n_groups = creds_read_groups(rights->fd, &person.groups);
         rights_pick(rights, &person);
@@ -163,6 +164,12 @@ bool rights_is_admin(struct rights *rights)
 {
     rights_look_up(rights);
     return rights->is_admin;
+}
+
+bool rights_is_user(struct rights *rights, uid_t uid)
+{
+    rights_look_up(rights);
+    return rights->process->creds.uid == uid && !rights->is_anybody;
 }
 
 bool rights_may_see(struct rights *rights, const char *key, size_t key_len)

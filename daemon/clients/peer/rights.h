@@ -15,6 +15,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 struct acl;
 struct buf;
@@ -35,6 +36,7 @@ struct rights {
     uint64_t edition; /* of the book when the members below were set; 0: never */
     bool is_owner;    /* root, or the daemon's own user */
     bool is_admin;
+    bool is_anybody; /* its uid stands for many users, see account_is_anybody() */
     uint32_t *rules; /* indexes of the rules that apply to the client */
     size_t n_rules;
     size_t n_charged; /* bytes charged to the user for `rules` */
@@ -53,6 +55,8 @@ void rights_close(struct rights *rights); /* frees the rules that were looked up
 
 /* Whether the client may take locks away, and see those of all users. */
 bool rights_is_admin(struct rights *rights);
+/* Whether the client is known to be the user with this uid. */
+bool rights_is_user(struct rights *rights, uid_t uid);
 /* Whether the client may see the key: it is an administrator, or may lock it. */
 bool rights_may_see(struct rights *rights, const char *key, size_t key_len);
 

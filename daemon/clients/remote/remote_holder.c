@@ -268,13 +268,12 @@ void remote_holder_answer(struct client_context *context, struct rpc_id id, cons
     print_literal(&print, "{");
     print_number(&print, "limit", limit); /* 0: the key has no limit */
     if (tells_seen) {
-        print_number(&print, "seen",
-                     holder_seen(&context->sessions, key, context->config.tells_command));
+        print_number(&print, "seen", holder_seen(context, /* asker= */ NULL, key));
     }
     if (tells_holder && has_lease) {
         /* `seen` and the description must be those of the same holder. */
         const struct claim *grant = is_watched ? holder_find(key) : key->grants;
-        holder_print(&print, &context->sessions, grant, context->config.tells_command);
+        holder_print(&print, context, /* asker= */ NULL, grant);
     }
     print_literal(&print, "}\0");
     remote_answer(context, id, json);

@@ -56,23 +56,34 @@ bool status_is_page_full(const struct buf *out, size_t start_len, const struct s
     return status_is_long(out, start_len, session->set);
 }
 
+/* A uid means nothing on another host, so that host gets the user's name. */
+static void status_print_owner(struct print *print, const struct session *asker,
+                               const struct process *process)
+{
+    if (session_replies_to_daemon(asker)) {
+        print_optional(print, "user", account_name(process->user));
+    } else {
+        print_number(print, "uid", process->creds.uid);
+        print_number(print, "gid", process->creds.gid);
+    }
+}
+
 /* Describes the client of a claim. `is_listed`: as one of several, with how long it waits or holds
  * the key. False: it has gone; the core will hear of it in this turn or the next. */
-static bool status_print_client(struct print *print, struct client_context *context,
-                                const struct claim *claim, bool is_listed, bool is_for_other)
+static bool status_print_client(struct print *print, struct session *asker,
+                                const struct claim *claim, bool is_listed)
 {
+    const struct client_context *context = client_context_of(asker);
     struct session *session = session_find(&context->sessions, claim->session->id);
     int64_t now_ms = clock_now_ms();
     if (session == NULL) {
         return false;
     }
+    enum holder_view view = holder_view(context, asker, session->process.creds.uid);
     print_literal(print, "{");
-    holder_print_client(print, session, claim, !is_for_other || context->config.tells_command);
-    if (is_for_other) {
-        print_optional(print, "user", account_name(session->process.user));
-    } else {
-        print_number(print, "uid", session->process.creds.uid);
-        print_number(print, "gid", session->process.creds.gid);
+    holder_print_client(print, session, claim, view);
+    if (view != HOLDER_VIEW_NONE) {
+        status_print_owner(print, asker, &session->process);
     }
     if (is_listed && claim->state == CLAIM_WAITING) {
         print_number(print, "waited_ms", now_ms - claim->asked_at_ms);
@@ -93,11 +104,11 @@ static bool status_print_client(struct print *print, struct client_context *cont
 
 /* Prints the first `max` of a list of claims, if there are any. The member is "waiting" or
  * "holders", by their state. */
-static void status_print_claims(struct buf *out, struct client_context *context,
-                                const struct claim *claim, size_t max, bool is_for_other)
+static void status_print_claims(struct buf *out, struct session *asker, const struct claim *claim,
+                                size_t max)
 {
     size_t n_seen = 0, start_len = out->len;
-    for (; claim != NULL && n_seen < max && !status_is_long(out, start_len, &context->sessions);
+    for (; claim != NULL && n_seen < max && !status_is_long(out, start_len, asker->set);
          claim = claim->next) {
         struct print print = print_buf_open(out, PRINT_ROOM);
         n_seen++;
@@ -106,7 +117,7 @@ static void status_print_claims(struct buf *out, struct client_context *context,
             print_literal(&print, "[");
         }
         print_comma(&print);
-        if (status_print_client(&print, context, claim, /* is_listed= */ true, is_for_other)) {
+        if (status_print_client(&print, asker, claim, /* is_listed= */ true)) {
             print_buf_close(out, &print);
         }
     }
@@ -133,11 +144,12 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
     }
 }
 
-/* Another host learns what lease.describe allows. `shown` has name and state; a key that is held
- * here gets its grants and lease from `key`. */
-static void status_print_key(struct buf *out, struct client_context *context, const struct key *key,
-                             struct message_key shown, size_t claims_max, bool is_for_other)
+/* `shown` has name and state; a key that is held here gets its grants and lease from `key`. */
+static void status_print_key(struct buf *out, struct session *asker, const struct key *key,
+                             struct message_key shown, size_t claims_max)
 {
+    const struct client_context *context = client_context_of(asker);
+    bool is_for_other = session_replies_to_daemon(asker);
     int64_t now_ms = clock_now_ms();
     char holder[PRINT_ROOM];
     struct print print = print_into(holder, sizeof(holder));
@@ -155,8 +167,7 @@ static void status_print_key(struct buf *out, struct client_context *context, co
         if (key->n_grants == 1) {
             shown.fence = key->grants->fence;
             shown.held_ms = now_ms - key->grants->granted_at_ms;
-            bool is_there = status_print_client(&print, context, key->grants,
-                                                /* is_listed= */ false, is_for_other);
+            bool is_there = status_print_client(&print, asker, key->grants, /* is_listed= */ false);
             print_literal(&print, "\0");
             shown.holder = is_there ? holder : NULL;
         }
@@ -168,9 +179,8 @@ static void status_print_key(struct buf *out, struct client_context *context, co
     message_print_key_open(&print, &shown);
     print_buf_close(out, &print);
     if (key != NULL) {
-        status_print_claims(out, context, key->grants, claims_max > 0 ? claims_max : 1,
-                            is_for_other);
-        status_print_claims(out, context, key->waiting, claims_max, is_for_other);
+        status_print_claims(out, asker, key->grants, claims_max > 0 ? claims_max : 1);
+        status_print_claims(out, asker, key->waiting, claims_max);
     }
     print = print_buf_open(out, PRINT_ROOM);
     message_print_key_close(&print, key != NULL ? key->n_waiting : 0);
@@ -280,8 +290,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
     shown.stall = stall_describe(&stall, &texts);
     shown.has_other_hosts = !host_names_is_empty(&context->host_names);
     status_open_result(out, request);
-    status_print_key(out, context, key, shown, (size_t)request->inspect.claims_max,
-                     /* is_for_other= */ false);
+    status_print_key(out, request->session, key, shown, (size_t)request->inspect.claims_max);
     print_buf_text(out, "}");
 }
 
@@ -311,7 +320,6 @@ static struct message_key status_known(const struct key *key, const struct scan_
 void status_print_list(struct buf *out, const struct request *request)
 {
     struct client_context *context = client_context_of(request->session);
-    bool is_for_other = session_replies_to_daemon(request->session);
     const struct scan *scan = &context->scan;
     int64_t now_ms = clock_now_ms();
     size_t start_len = out->len, i;
@@ -323,8 +331,8 @@ void status_print_list(struct buf *out, const struct request *request)
         if (key == NULL || !scan_is_wanted(key)) {
             continue; /* given back since the scan found it */
         }
-        status_print_key(out, context, key, status_known(key, name, now_ms),
-                         STATUS_LIST_WAITING_MAX, is_for_other);
+        status_print_key(out, request->session, key, status_known(key, name, now_ms),
+                         STATUS_LIST_WAITING_MAX);
     }
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_literal(&print, "],\"next\":");

@@ -66,7 +66,7 @@ static void watch_reply_here(struct request *request, int64_t seen)
     struct session_set *sessions = request->session->set;
     const struct key *key = broker_find(sessions->broker, request->key.bytes, request->key.len);
     char holder[HOLDER_OBJECT_MAX];
-    bool fits = holder_print_object(holder_find(key), sessions, holder);
+    bool fits = holder_print_object(holder_find(key), request->session, holder);
     assert(fits);
     watch_reply(request, seen, holder);
 }
@@ -108,7 +108,14 @@ static bool watch_has_ended(const struct watcher *watcher)
  * nothing to report but an error. */
 static int64_t watch_seen_now(const struct watcher *watcher)
 {
-    const struct sighting *sighting = &watcher->interest->key->sighting;
+    const struct watched *key = watcher->interest->key;
+    const struct sighting *sighting = &key->sighting;
+    if (sighting->kind == SIGHTING_HERE) {
+        /* All watchers share the sighting, but not all of them can see the note. */
+        const struct client_context *context = key->set->context;
+        return holder_seen(context, watcher->request->session,
+                           broker_find(context->broker, key->name, key->name_len));
+    }
     if (sighting->kind == SIGHTING_FAILED && watch_has_ended(watcher)) {
         /* Not "free": Redis might be away for this host only, and another host has the key. */
         return WATCHER_UNKNOWN;

@@ -82,8 +82,7 @@ static void watch_question_free(struct watch_set *set, struct watch_question *qu
 static int64_t watch_question_seen(const struct client_context *context, const char *name,
                                    size_t len)
 {
-    return holder_seen(&context->sessions, broker_find(context->broker, name, len),
-                       context->config.tells_command);
+    return holder_seen(context, /* asker= */ NULL, broker_find(context->broker, name, len));
 }
 
 /* Whether the answer can wait. If nobody holds the key here, the next holder can be on any host, so

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 int64_t reply_int(const json_t *object, const char *name, int64_t otherwise)
 {
@@ -87,11 +88,20 @@ const char *reply_kind(const json_t *object, const json_t *holder, char ret[TEXT
     return ret;
 }
 
+bool reply_is_hidden(const json_t *holder)
+{
+    return json_object_get(holder, "pid") == NULL && json_object_get(holder, "uid") == NULL &&
+           json_object_get(holder, "user") == NULL;
+}
+
 const char *reply_process(const json_t *holder, const char *before, char ret[REPLY_PROCESS_CAP])
 {
     int64_t pid = reply_int(holder, "pid", 0);
     if (json_is_true(json_object_get(holder, "detached"))) {
         return strcpy(ret, "a token");
+    }
+    if (reply_is_hidden(holder)) {
+        return strcpy(ret, "a process");
     }
     if (pid <= 0) {
         return strcpy(ret, REPLY_CONTAINER);
@@ -131,8 +141,10 @@ const char *reply_job(const json_t *holder, char room[REPLY_JOB_CAP])
 const char *reply_command(const json_t *holder, char room[REPLY_JOB_CAP])
 {
     const char *job = reply_job(holder, room);
-    bool is_remote = json_object_get(holder, "user") != NULL;
-    return is_remote && job[0] == '\0' ? "(see lease.describe)" : job;
+    /* The holder of another host has no uid. Root sees all commands of this host. */
+    int64_t uid = reply_int(holder, "uid", -1);
+    bool is_disclosed = uid >= 0 && (geteuid() == 0 || geteuid() == uid);
+    return job[0] == '\0' && !is_disclosed ? "(see lease.describe)" : job;
 }
 
 const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP])
@@ -150,6 +162,8 @@ const char *reply_holder(const json_t *holder, char ret[TEXT_HOLDER_CAP])
     const char *command = reply_job(holder, job), *note = reply_text(holder, "note");
     if (host[0] != '\0' && name[0] == '\0') { /* it is being handed over there */
         snprintf(ret, TEXT_HOLDER_CAP, "host %s", host);
+    } else if (reply_is_hidden(holder)) {
+        snprintf(ret, TEXT_HOLDER_CAP, "%s of another user", reply_process(holder, "", process));
     } else {
         snprintf(ret, TEXT_HOLDER_CAP, "%s (%s)%s%s%s%s%s%s%s",
                  reply_process(holder, "pid ", process),

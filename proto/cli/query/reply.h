@@ -34,8 +34,11 @@ const char *reply_permits(const json_t *holder, const char *after, char ret[TEXT
  * lock, the usual case. `object` is a lock, or a holder that waits. `holder` may be NULL. Returns
  * ret. */
 const char *reply_kind(const json_t *object, const json_t *holder, char ret[TEXT_AGE_CAP]);
+/* Whether the daemon does not say who the holder is, as with lease.describe = no. */
+bool reply_is_hidden(const json_t *holder);
 /* The pid with `before` in front of it; "a token" for `rlock take`, whose process may have ended;
- * or REPLY_CONTAINER if the pid means nothing on this host. Returns ret. */
+ * "a process" if it is hidden; or REPLY_CONTAINER if the pid means nothing on this host. Returns
+ * ret. */
 enum { REPLY_PROCESS_CAP = 32 };
 #define REPLY_CONTAINER "another container"
 const char *reply_process(const json_t *holder, const char *before, char ret[REPLY_PROCESS_CAP]);
@@ -46,7 +49,7 @@ const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER
  * as in "sleep 600 (pid 12, left behind)"; "" if that is not known. The result can be `room`. */
 enum { REPLY_JOB_CAP = 320 };
 const char *reply_job(const json_t *holder, char room[REPLY_JOB_CAP]);
-/* The same, or a hint if the holder's host does not disclose commands. */
+/* The same, or a hint if lease.describe might hide the command from this user. */
 const char *reply_command(const json_t *holder, char room[REPLY_JOB_CAP]);
 /* A daemon by its host; or by its instance, as the log names it. Returns ret. */
 enum { REPLY_DAEMON_CAP = 65 };

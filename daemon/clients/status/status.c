@@ -91,9 +91,9 @@ static bool status_print_client(struct print *print, struct session *asker,
         print_number(print, "fence", claim->fence);
         print_number(print, "held_ms", now_ms - claim->granted_at_ms);
     }
-    if (claim->state == CLAIM_WAITING && lock_kind_of(claim->terms.limit) == LOCK_SHARED) {
+    if (is_listed && lock_kind_of(claim->terms.limit) == LOCK_SHARED) {
         print_optional(print, "mode", "shared");
-    } else if (claim->state == CLAIM_WAITING && lock_kind_of(claim->terms.limit) == LOCK_COUNTED) {
+    } else if (is_listed && lock_kind_of(claim->terms.limit) == LOCK_COUNTED) {
         print_number(print, "limit", claim->terms.limit);
     }
     print_literal(print, "}");

@@ -263,23 +263,35 @@ static int pool_find_outer_members(struct pool *pool)
 {
     const struct args *args = &pool->args;
     const char *outer_key = NULL;
-    size_t n_outer = 0;
+    struct nested_outer outer = {0};
+    size_t n_usable = args->members.n_keys;
     for (size_t i = 0; i < args->members.n_keys; i++) {
-        if (nested_find(pool->link.client, args->members.keys[i]) != 0) {
+        const char *key = args->members.keys[i];
+        struct nested_outer found;
+        if (!nested_find(pool->link.client, key, &found)) {
+            continue;
+        }
+        if (nested_covers(&found, args)) {
             pool->search.states[i] = POOL_MEMBER_OUTER;
-            outer_key = args->members.keys[i];
-            n_outer++;
+            outer_key = key;
+            outer = found;
+            continue;
+        }
+        pool->search.states[i] = POOL_MEMBER_OUTER_SHARED;
+        if (--n_usable < args->n_members) {
+            return nested_refuse(args, key, &found);
         }
     }
+    size_t n_outer = pool_search_count(&pool->search, POOL_MEMBER_OUTER);
     pool->n_wanted = args->n_members;
     if (args->is_nested) {
         pool->n_wanted -= n_outer < args->n_members ? n_outer : args->n_members;
     }
-    if (pool->n_wanted > args->members.n_keys - n_outer) {
-        return nested_refuse(outer_key);
+    if (pool->n_wanted > n_usable - n_outer) {
+        return nested_refuse(args, outer_key, &outer);
     }
     /* The first waiter might need the outer member, which is released only after this request. */
-    if (n_outer > 0) {
+    if (n_outer > 0 || n_usable < args->members.n_keys) {
         pool->uses_queue = false;
     }
     return 0;

@@ -13,7 +13,8 @@ void pool_search_begin(struct pool_search *search)
 {
     size_t n_members = search->members->n_keys;
     for (size_t i = 0; i < n_members; i++) {
-        if (search->states[i] != POOL_MEMBER_OUTER) {
+        if (search->states[i] != POOL_MEMBER_OUTER &&
+            search->states[i] != POOL_MEMBER_OUTER_SHARED) {
             search->states[i] = POOL_MEMBER_UNSEEN;
         }
     }

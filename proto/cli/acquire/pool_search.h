@@ -25,7 +25,8 @@ enum pool_member_state {
     POOL_MEMBER_FREE,
     POOL_MEMBER_TAKEN,
     POOL_MEMBER_UNKNOWN,
-    POOL_MEMBER_OUTER, /* an rlock around this process holds it, so every pass skips it */
+    POOL_MEMBER_OUTER,        /* an rlock around this process holds it, so every pass skips it */
+    POOL_MEMBER_OUTER_SHARED, /* the same, but not exclusively, so --nested cannot reuse it */
 };
 
 struct pool_search {

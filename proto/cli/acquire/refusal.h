@@ -8,6 +8,7 @@
 
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/process/nested.h"
 #include "proto/cli/process/signals.h"
 #include "proto/cli/query/link.h"
 #include "proto/cli/query/reply.h"
@@ -62,6 +63,7 @@ struct refusal_wait {
     int64_t inspect_at_ms, print_at_ms;
     char printed[TEXT_HOLDER_CAP]; /* the holder as last printed; "": none yet */
     const char *outer_key;         /* a key for which the request would wait for ever; NULL: none */
+    struct nested_outer outer;     /* the lock around this process on that key */
 };
 
 struct refusal_wait refusal_begin_wait(pid_t pid);

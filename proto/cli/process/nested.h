@@ -9,9 +9,9 @@
  * the fence before it. While the daemon confirms that this very grant is held, an inner rlock need
  * not wait for the key.
  *
- * --nested leaves the outer lock as it is, even a shared one, and ignores the inner lock options.
- * An inner --max-hold still terminates the inner command. RLOCK_KEY and RLOCK_FENCE change only if
- * another key is acquired.
+ * --nested leaves the outer lock as it is, so that lock must exclude everybody whom the inner lock
+ * would exclude. The other inner lock options are ignored, but --max-hold still terminates the
+ * inner command. RLOCK_KEY and RLOCK_FENCE change only if another key is acquired.
  *
  * Without --nested, the inner `run`, `hold` or `take` is refused, even in the background. Only a
  * `take` of a shared lock or a semaphore succeeds, if it fits beside the outer lock.
@@ -20,20 +20,33 @@
 #include "proto/cli/base/args.h"
 #include "proto/rlock.h"
 
+#include <jansson.h>
 #include <sys/types.h>
+
+/* The kind of a lock that an rlock around this process holds. */
+struct nested_outer {
+    bool is_shared;
+    int64_t limit; /* 0: it is not a semaphore */
+    int64_t permits;
+};
 
 /* Adds the granted keys to the environment. False: no memory. */
 bool nested_tell(const struct args *args, const struct rlock *lock);
 
 /* The fence of the key in the environment; 0: none. */
 int64_t nested_recall(const char *key);
-/* The same, if the daemon confirms that this grant is still held. */
-int64_t nested_find(struct rlock_client *client, const char *key);
+/* Whether the daemon confirms that this grant is still held. If so, sets *ret_outer. */
+bool nested_find(struct rlock_client *client, const char *key, struct nested_outer *ret_outer);
+/* `lock` is a reply to `inspect`, and `holder` is one of its holders. */
+struct nested_outer nested_parse_outer(const json_t *lock, const json_t *holder);
+
+/* Whether the outer lock gives the exclusion that the arguments ask for. */
+bool nested_covers(const struct nested_outer *outer, const struct args *args);
 
 /*
- * Finds wanted keys that are held around this process. Without --nested, the first one is refused:
- * false, with the status of nested_refuse(). With it, they are removed from the arguments, since
- * the outer lock protects them; `operand` may be NULL then.
+ * Finds wanted keys that are held around this process. With --nested, and if the outer locks cover
+ * all of them, they are removed from the arguments, which can leave `operand` NULL. Otherwise one
+ * of them is refused: false, with the status of nested_refuse().
  */
 bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_status);
 
@@ -42,6 +55,6 @@ bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_s
  * because they might unlock before their children end. */
 bool nested_is_under(pid_t pid);
 
-/* Prints that rlock would wait for its own end, whatever -q says, and returns EX_USAGE. The status
- * for a held lock would tell the caller that another process does the work. */
-int nested_refuse(const char *key);
+/* Prints why the key cannot be acquired under the outer lock, whatever -q says, and returns
+ * EX_USAGE. The status for a held lock would tell the caller that another process does the work. */
+int nested_refuse(const struct args *args, const char *key, const struct nested_outer *outer);

@@ -62,7 +62,7 @@ type Options struct {
 	Permits int           // how many permits of the semaphore to acquire
 	AtLeast time.Duration // keep the key locked for this long after the grant, even if released
 	MaxHold time.Duration // take the lock away after this time; others wait up to one TTL longer
-	Note    string        // a text that others see in `rlock list`
+	Note    string        // a text that `rlock list` shows
 	Wanted  bool          // close the channel Lock.Wanted when others begin to wait
 
 	FailFast bool // fail with ErrUnavailable instead of waiting for Redis or for the end of a stall

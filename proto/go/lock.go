@@ -98,7 +98,7 @@ func (l *Lock) Refresh(ctx context.Context) error {
 	return l.publicError(l.refresh(ctx, nil))
 }
 
-// SetNote changes the text that others see in `rlock list`. It waits as Refresh does.
+// SetNote changes the text that `rlock list` shows. It waits as Refresh does.
 func (l *Lock) SetNote(ctx context.Context, note string) error {
 	if err := checkTexts(note); err != nil {
 		return err

@@ -52,7 +52,7 @@ class Lock:
     at_least      keep the key locked for this long after the grant, even if it is released earlier
     max_hold      the daemon takes the lock away after this time; FOREVER: never. If the holder
                   hangs, others wait for up to max_hold plus ttl
-    note          a text that others see in `rlock list`
+    note          a text that `rlock list` shows
     auto_refresh  False: the lock ends `ttl` after the grant or the last refresh()
     fail_fast     fail at once while Redis is unreachable
     wanted        set the event `wanted` when others begin to wait for the lock

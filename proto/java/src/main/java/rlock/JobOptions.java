@@ -88,7 +88,7 @@ public final class JobOptions {
     }
 
     /**
-     * Sets a text that others see in {@code rlock list}.
+     * Sets a text that {@code rlock list} shows.
      *
      * @param note as in {@link Options#note}
      * @return the changed options

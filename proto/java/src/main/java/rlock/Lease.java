@@ -151,7 +151,7 @@ public final class Lease implements AutoCloseable {
     }
 
     /**
-     * Changes the text that others see in {@code rlock list}.
+     * Changes the text that {@code rlock list} shows.
      *
      * @param note at most 256 bytes in UTF-8
      * @throws LostException if the lock was lost

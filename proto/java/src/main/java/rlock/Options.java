@@ -113,7 +113,7 @@ public final class Options {
     }
 
     /**
-     * Sets a text that others see in {@code rlock list}.
+     * Sets a text that {@code rlock list} shows.
      *
      * @param note at most 256 bytes in UTF-8
      * @return the changed options

@@ -16,11 +16,6 @@ bool args_tells_conflicts(const struct args *args)
     return args->is_verbose || (!args->is_quiet && args->conflict_status != 0);
 }
 
-bool args_is_scheduled(const struct args *args)
-{
-    return args->once_per_ms != 0 || args->on_success;
-}
-
 bool args_is_detached(const struct args *args)
 {
     return args->for_ms != 0;

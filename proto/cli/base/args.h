@@ -64,9 +64,6 @@ struct args {
  * lock is nothing to report. */
 bool args_tells_conflicts(const struct args *args);
 
-/* Whether the end of the command decides when the job runs next: --once-per or --on-success. */
-bool args_is_scheduled(const struct args *args);
-
 /* Whether the lock is to belong to a token, as with `take`. */
 bool args_is_detached(const struct args *args);
 

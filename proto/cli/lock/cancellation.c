@@ -19,6 +19,9 @@ enum {
     /* A script might have passed the signal on to a step that seems to have missed it, and TERM
      * would interrupt that step's cleanup. */
     CANCELLATION_TERM_DELAY_MS = 5000,
+    /* The same for a script that has handled the signal. `trap 'kill $!; exit' INT` is the usual
+     * way to stop a background step, which ignores INT. */
+    CANCELLATION_TRAP_DELAY_MS = 2 * 60 * 1000,
 };
 
 struct cancellation cancellation_begin(const struct args *args, const struct child *child)
@@ -106,13 +109,11 @@ static bool cancellation_is_presumed(const struct cancellation *cancellation)
 
 bool cancellation_awaits_steps(const struct cancellation *cancellation)
 {
-    const struct args *args = cancellation->args;
     if (cancellation_find_signal(cancellation) == 0) {
         return false;
     }
-    /* A deploy that passes on the status of a step must not have to wait for its own server. But
-     * another host can be waiting to repeat a scheduled job. */
-    return !cancellation_is_presumed(cancellation) || (args->lets_go && args_is_scheduled(args));
+    /* Without -o, the steps keep the lock anyway, so a mere status need not delay the caller. */
+    return cancellation->args->lets_go || !cancellation_is_presumed(cancellation);
 }
 
 void cancellation_forward(struct cancellation *cancellation, int signo)
@@ -191,10 +192,9 @@ static int64_t cancellation_give_up_at_ms(const struct cancellation *cancellatio
 }
 
 /* When the steps that have missed the signal get TERM. They keep at least half of a short wait. */
-static int64_t cancellation_term_at_ms(const struct cancellation *cancellation)
+static int64_t cancellation_term_at_ms(const struct cancellation *cancellation, int64_t delay_ms)
 {
     const struct args *args = cancellation->args;
-    int64_t delay_ms = CANCELLATION_TERM_DELAY_MS;
     if (cancellation_is_presumed(cancellation)) {
         return CLOCK_NEVER_MS;
     }
@@ -211,18 +211,27 @@ int64_t cancellation_due_at_ms(const struct cancellation *cancellation)
     if (!cancellation->has_steps) {
         return CLOCK_NEVER_MS;
     }
-    int64_t at_ms = cancellation_give_up_at_ms(cancellation);
-    return cancellation->is_terminating
-               ? at_ms
-               : clock_earlier(at_ms, cancellation_term_at_ms(cancellation));
+    int64_t term_at_ms = cancellation_term_at_ms(cancellation, CANCELLATION_TERM_DELAY_MS);
+    if (term_at_ms <= cancellation->checked_at_ms) {
+        term_at_ms = cancellation_term_at_ms(cancellation, CANCELLATION_TRAP_DELAY_MS);
+    }
+    if (term_at_ms <= cancellation->checked_at_ms) {
+        term_at_ms = CLOCK_NEVER_MS;
+    }
+    return clock_earlier(term_at_ms, cancellation_give_up_at_ms(cancellation));
 }
 
-static void cancellation_terminate_unaware(struct cancellation *cancellation,
-                                           const struct descendants_steps *steps)
+static void cancellation_terminate_unaware(const struct cancellation *cancellation,
+                                           struct descendants_steps *steps, int64_t now_ms)
 {
     char name[SIGNALS_NAME_CAP];
+    if (now_ms < cancellation_term_at_ms(cancellation, CANCELLATION_TERM_DELAY_MS)) {
+        return;
+    }
+    steps->might_have_term =
+        WIFEXITED(cancellation->child->status) && cancellation->leftovers_signo == 0 &&
+        now_ms < cancellation_term_at_ms(cancellation, CANCELLATION_TRAP_DELAY_MS);
     pid_t pid = descendants_terminate_unaware(steps, cancellation->args->end_signo);
-    cancellation->is_terminating = true;
     if (pid > 0 && !cancellation->args->is_quiet) {
         text_warn("terminating pid %d of the cancelled job, which has missed %s", (int)pid,
                   signals_name(steps->signo, name));
@@ -258,7 +267,11 @@ void cancellation_check_steps(struct cancellation *cancellation)
     struct descendants_steps steps = cancellation_select_steps(cancellation);
     pid_t pid = descendants_find_step(&steps);
     int64_t now_ms = clock_now_ms();
+    if (pid > 0 && !cancellation->has_steps) {
+        child_end(cancellation->child, SIGCONT); /* a stopped step cannot handle its signal */
+    }
     cancellation->has_steps = pid > 0;
+    cancellation->checked_at_ms = now_ms;
     if (!cancellation->has_steps) {
         return;
     }
@@ -269,9 +282,7 @@ void cancellation_check_steps(struct cancellation *cancellation)
     if (now_ms >= cancellation->ended_at_ms + CANCELLATION_QUIET_MS) {
         cancellation_report_wait(cancellation, pid);
     }
-    if (now_ms >= cancellation_term_at_ms(cancellation)) {
-        cancellation_terminate_unaware(cancellation, &steps);
-    }
+    cancellation_terminate_unaware(cancellation, &steps, now_ms);
 }
 
 void cancellation_explain(const struct cancellation *cancellation)

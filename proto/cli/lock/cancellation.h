@@ -9,7 +9,7 @@
  * and QUIT always cancel the job, HUP does so only if the command then fails, and any other signal
  * only if it kills the command. That includes the signals of systemd and --yield. rlock cannot
  * notice a signal that the command alone receives and handles, so the exit statuses 130, 131 and
- * 143 also keep a job from counting as a success.
+ * 143 count as a cancellation, too, although rlock then signals no process.
  *
  * A shell dies of a signal at once, while its steps still clean up. So the steps take the command's
  * place: rlock keeps the lock and waits until they have ended. descendants.h distinguishes steps
@@ -45,13 +45,13 @@ struct cancellation {
     pid_t session;     /* in which the command was started */
     sigset_t received; /* the signals of all routes */
     sigset_t forwarded, broadcast;
-    int64_t began_at_ms; /* when rlock first noticed the cancellation */
-    int64_t ended_at_ms; /* when the command ended */
-    int leftovers_signo; /* the last signal on the route CANCELLATION_TO_LEFTOVERS; 0: none */
+    int64_t began_at_ms;   /* when rlock first noticed the cancellation */
+    int64_t ended_at_ms;   /* when the command ended */
+    int64_t checked_at_ms; /* the last call of cancellation_check_steps(); 0 before the first */
+    int leftovers_signo;   /* the last signal on the route CANCELLATION_TO_LEFTOVERS; 0: none */
     bool has_second_signal;
     bool has_steps;      /* the result of cancellation_check_steps() */
     bool has_named_step; /* the wait for the steps has been reported */
-    bool is_terminating; /* the steps that have missed the signal get TERM from now on */
 };
 
 struct cancellation cancellation_begin(const struct args *args, const struct child *child);

@@ -36,9 +36,9 @@ struct family {
 
 static pid_t descendants_known_group;     /* see descendants_set_group(); 0: none */
 static struct family descendants_servers; /* see descendants_spare_servers() */
-/* The process groups that descendants_terminate_unaware() has signalled. */
+/* What descendants_terminate_unaware() has signalled; see descendants_find_step_id(). */
 static struct {
-    pid_t *groups;
+    pid_t *ids;
     size_t n;
 } descendants_terminated;
 
@@ -173,20 +173,19 @@ static bool descendants_are_in_known_group(void)
     return group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
-/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
- * that also ignores TERM, or INT without QUIT, has chosen that itself, as a cleanup does. */
+/* A shell starts background processes with INT and QUIT ignored, and nohup(1) adds HUP. Any other
+ * process that ignores the signal has chosen that itself, as a cleanup does. */
 static bool descendants_is_shielded(pid_t pid, int signo)
 {
-    if (proc_ignores(pid, SIGTERM) || (signo == SIGINT && !proc_ignores(pid, SIGQUIT))) {
-        return false;
-    }
-    return proc_ignores(pid, signo);
+    return proc_ignores(pid, signo) && proc_ignores(pid, SIGINT) && proc_ignores(pid, SIGQUIT) &&
+           !proc_ignores(pid, SIGTERM);
 }
 
 /* If rlock itself runs under nohup(1), all descendants ignore HUP. */
 static bool descendants_is_under_nohup(pid_t pid)
 {
-    return descendants_is_shielded(pid, SIGHUP) && !proc_ignores(getpid(), SIGHUP);
+    return proc_ignores(pid, SIGHUP) && !proc_ignores(pid, SIGTERM) &&
+           !proc_ignores(getpid(), SIGHUP);
 }
 
 static bool descendants_has_received(pid_t pid, const struct descendants_steps *steps)
@@ -350,10 +349,18 @@ static void descendants_terminate(pid_t pid, int end_signo)
     (void)kill(pid, SIGCONT); /* a stopped process would not act on the signal */
 }
 
-static bool descendants_was_terminated(pid_t group)
+/* A process group of its own is one step, including the processes that its cleanup starts. The
+ * command's group has many steps. */
+static pid_t descendants_find_step_id(pid_t pid, const struct descendants_steps *steps)
+{
+    pid_t group = getpgid(pid);
+    return group == steps->group ? pid : group;
+}
+
+static bool descendants_was_terminated(pid_t id)
 {
     for (size_t i = 0; i < descendants_terminated.n; i++) {
-        if (descendants_terminated.groups[i] == group) {
+        if (descendants_terminated.ids[i] == id) {
             return true;
         }
     }
@@ -361,15 +368,15 @@ static bool descendants_was_terminated(pid_t group)
 }
 
 /* False: no memory. */
-static bool descendants_note_terminated(pid_t group)
+static bool descendants_note_terminated(pid_t id)
 {
     size_t n = descendants_terminated.n;
-    pid_t *groups = reallocarray(descendants_terminated.groups, n + 1, sizeof(*groups));
-    if (groups == NULL) {
+    pid_t *ids = reallocarray(descendants_terminated.ids, n + 1, sizeof(*ids));
+    if (ids == NULL) {
         return false;
     }
-    groups[n] = group;
-    descendants_terminated.groups = groups;
+    ids[n] = id;
+    descendants_terminated.ids = ids;
     descendants_terminated.n = n + 1;
     return true;
 }
@@ -382,6 +389,10 @@ static void descendants_select_unaware(struct family *family, size_t at, pid_t g
     char name[PROC_NAME_CAP];
     if (getpgid(one->pid) != group || descendants_has_received(one->pid, steps) ||
         !descendants_is_step(one, steps)) {
+        return;
+    }
+    /* Without a handler, the process would have died of a TERM from its script. */
+    if (steps->might_have_term && group == steps->group && proc_catches(one->pid, SIGTERM)) {
         return;
     }
     one->is_unaware = true;
@@ -401,14 +412,15 @@ pid_t descendants_terminate_unaware(const struct descendants_steps *steps, int e
     struct family family = descendants_find(steps->scope);
     pid_t first = 0;
     for (size_t i = 0; i < family.n && family.members[i].parent == getpid(); i++) {
-        pid_t group = getpgid(family.members[i].pid);
-        if (!descendants_was_terminated(group)) {
-            descendants_select_unaware(&family, i, group, steps);
+        pid_t pid = family.members[i].pid;
+        if (!descendants_was_terminated(descendants_find_step_id(pid, steps))) {
+            descendants_select_unaware(&family, i, getpgid(pid), steps);
         }
     }
     for (size_t i = 0; i < family.n; i++) {
         const struct relative *one = &family.members[i];
-        if (one->is_unaware && descendants_note_terminated(getpgid(one->pid))) {
+        if (one->is_unaware &&
+            descendants_note_terminated(descendants_find_step_id(one->pid, steps))) {
             descendants_terminate(one->pid, end_signo);
             first = first != 0 ? first : one->pid;
         }

@@ -57,6 +57,7 @@ struct descendants_steps {
     int signo;            /* the signal that has cancelled the job */
     enum descendants_reach reach;
     bool includes_servers; /* every descendant in the scope counts as a step */
+    bool might_have_term;  /* the command might have sent TERM to members of its group */
 };
 
 /* The pid of a step; 0: none is left. */
@@ -67,6 +68,6 @@ pid_t descendants_find_step(const struct descendants_steps *steps);
 void descendants_spare_servers(const struct descendants_steps *steps);
 /* Sends `end_signo` to the steps that have missed the signal and lost their parent, and to their
  * descendants in the same process group. A step that still has its parent might be part of a
- * cleanup. A process group is signalled by only one call. A step that ignores `end_signo` gets
+ * cleanup. Each step is signalled only once. A step that ignores `end_signo` gets
  * TERM. Returns the pid of one of these steps; 0: none. */
 pid_t descendants_terminate_unaware(const struct descendants_steps *steps, int end_signo);

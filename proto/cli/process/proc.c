@@ -104,17 +104,27 @@ const char *proc_command(pid_t pid, char *ret, size_t cap)
     return ret;
 }
 
-bool proc_ignores(pid_t pid, int signo)
+/* `title` begins the line of /proc/PID/status that has a set of signals. */
+static bool proc_has_signal(pid_t pid, const char *title, int signo)
 {
-    static const char title[] = "\nSigIgn:";
     char text[4096];
     (void)proc_read(pid, "status", text, sizeof(text));
     const char *line = strstr(text, title);
     if (line == NULL) {
         return false;
     }
-    unsigned long long ignored = strtoull(line + strlen(title), NULL, 16);
-    return (ignored >> (signo - 1) & 1) != 0;
+    unsigned long long signals = strtoull(line + strlen(title), NULL, 16);
+    return (signals >> (signo - 1) & 1) != 0;
+}
+
+bool proc_ignores(pid_t pid, int signo)
+{
+    return proc_has_signal(pid, "\nSigIgn:", signo);
+}
+
+bool proc_catches(pid_t pid, int signo)
+{
+    return proc_has_signal(pid, "\nSigCgt:", signo);
 }
 
 /* --- pipes ------------------------------------------------------------------------------------ */

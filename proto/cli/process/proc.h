@@ -35,6 +35,7 @@ const char *proc_command(pid_t pid, char *ret, size_t cap);
 size_t proc_own_children(pid_t *ret, size_t cap);
 
 bool proc_ignores(pid_t pid, int signo);
+bool proc_catches(pid_t pid, int signo); /* it has a handler for the signal */
 
 /* Whether descriptor `fd` of the process `owner` is a pipe whose other end `pid` has open. */
 bool proc_has_other_end(pid_t pid, pid_t owner, int fd);

@@ -20,7 +20,8 @@ Suite *test_rlock_cleanup_suite(void);
 #define STAYS_LOCKED "rlock: \"deploy\" stays locked while pid "
 
 /* These scripts are written into the scratch directory. A step cleans up after the first signal,
- * and dies of the second. A stubborn step ignores the second one. */
+ * and dies of the second. A stubborn step ignores the second one, and a calm step ignores INT and
+ * HUP. A touchy step has a handler for the second one, as Terraform does. */
 static const char scripts[] =
     "mkfifo request reply started\n"
     "cat >step <<'END'\n"
@@ -30,7 +31,13 @@ static const char scripts[] =
     "END\n"
     "cat >calm_step <<'END'\n"
     "#!/bin/sh\n"
-    "trap 'trap \"\" INT; echo cleans up; exec cat' INT; echo up; while :; do sleep 0.05; done\n"
+    "trap 'trap \"\" INT HUP; echo cleans up; exec cat' INT HUP\n"
+    "echo up; while :; do sleep 0.05; done\n"
+    "END\n"
+    "cat >touchy_step <<'END'\n"
+    "#!/bin/sh\n"
+    "exec 2>&-; trap 'trap exit TERM; echo cleans up; cat; exit' TERM; echo up\n"
+    "while :; do sleep 0.05; done\n"
     "END\n"
     "cat >tty_step <<'END'\n"
     "#!/bin/sh\n"
@@ -40,7 +47,7 @@ static const char scripts[] =
     "#!/bin/sh\n"
     "exec 4<>request >&- 2>&-; echo >started; read line <&4; echo alive >reply\n"
     "END\n"
-    "chmod +x step calm_step tty_step server";
+    "chmod +x step calm_step touchy_step tty_step server";
 
 enum { LINE_CAP = 512, MINUTE_MS = 60 * 1000, KILL_AFTER_MS = 5000 };
 
@@ -172,7 +179,8 @@ static const struct cancelled_step {
     /* A shell starts its background processes with SIGINT ignored. */
     {"./step <&0 & wait", signal_rlock, SIGINT, 128 + SIGINT},
     {"./step; echo next", signal_rlock, SIGUSR1, 128 + SIGUSR1},
-    /* This step has not missed SIGINT, although it ignores that signal while it cleans up. */
+    /* This step has not missed the signal, although it ignores that signal while it cleans up. */
+    {"./calm_step; echo next", signal_rlock, SIGHUP, 128 + SIGHUP},
     {"env --default-signal ./calm_step <&0 & wait", signal_rlock, SIGINT, 128 + SIGINT},
 };
 
@@ -197,6 +205,63 @@ START_TEST(test_step_of_a_script_that_was_signalled_alone_finishes)
     command_close_input(run);
     job_expect_end(run, 128 + SIGTERM, "*, or press Ctrl-C\n");
     expect_released();
+}
+END_TEST
+
+/* rlock sees only the exit status, which suggests the signal. */
+START_TEST(test_step_keeps_the_lock_after_a_status_of_143)
+{
+    struct command *run = start_deploy(forms[_i], "trap \"exit 143\" TERM; ./step <&0 & wait");
+    signal_group(run, SIGTERM);
+    command_expect(run, "cleans up\n");
+    expect_whole_cleanup(run, 128 + SIGTERM);
+}
+END_TEST
+
+START_TEST(test_step_that_its_script_has_terminated_is_left_alone)
+{
+    struct command *run =
+        start_deploy(forms[_i], "trap \"kill \\$!; exit 1\" INT; ./touchy_step <&0 & wait");
+    signal_rlock(run, SIGINT);
+    command_expect(run, "cleans up\n");
+    expect_whole_cleanup(run, 1);
+}
+END_TEST
+
+/* This script might have passed the signal on, but has not. */
+START_TEST(test_step_of_a_script_with_a_trap_is_signalled_late)
+{
+    struct command *run = start_deploy(forms[_i], "trap \"exit 1\" INT; ./step <&0 & wait");
+    signal_rlock(run, SIGINT);
+    scene_pass_ms(2 * MINUTE_MS);
+    command_expect(run, "cleans up\n");
+    expect_whole_cleanup(run, 1);
+}
+END_TEST
+
+/* The step loses its parent only after rlock has terminated another process of its group. */
+START_TEST(test_late_orphan_is_signalled)
+{
+    struct command *run = start_deploy(
+        forms[_i], "sleep 1h & (trap \"\" TERM; env --default-signal=TERM ./step <&0 & "
+                   "read <request) <&0 & wait");
+    signal_rlock(run, SIGINT);
+    expect_locked();
+    job_expect_end(job_start_line(scene.rlockd, "echo >request"), 0, "");
+    command_expect(run, "cleans up\n");
+    expect_whole_cleanup(run, 128 + SIGINT);
+}
+END_TEST
+
+/* A stopped process cannot handle its signal. */
+START_TEST(test_stopped_step_is_continued)
+{
+    struct command *run =
+        start_deploy(forms[_i], "env --default-signal ./step <&0 & echo $! >script; wait");
+    signal_script(run, SIGSTOP);
+    signal_rlock(run, SIGINT);
+    command_expect(run, "cleans up\n");
+    expect_whole_cleanup(run, 128 + SIGINT);
 }
 END_TEST
 
@@ -349,7 +414,7 @@ END_TEST
 static const struct {
     const char *steps;
     int status;
-} uncancelled[] = {{"echo up", 0}, {"echo up; exit 1", 1}, {"echo up; exit 143", 143}};
+} uncancelled[] = {{"echo up", 0}, {"echo up; exit 1", 1}};
 
 START_TEST(test_plain_server_of_an_uncancelled_deploy_keeps_no_lock)
 {
@@ -466,7 +531,14 @@ Suite *test_rlock_cleanup_suite(void)
     Suite *suite = suite_create("rlock_cleanup");
     TCase *tcase = scene_case(suite, "steps", cleanup_open);
     tcase_add_loop_test(tcase, test_step_cleans_up_under_the_lock, 0, COUNT(steps) * N_FORMS);
+
+    tcase = scene_case(suite, "particulars", cleanup_open);
     tcase_add_loop_test(tcase, test_step_of_a_script_that_was_signalled_alone_finishes, 0, N_FORMS);
+    tcase_add_loop_test(tcase, test_step_keeps_the_lock_after_a_status_of_143, 0, N_FORMS);
+    tcase_add_loop_test(tcase, test_step_that_its_script_has_terminated_is_left_alone, 0, N_FORMS);
+    tcase_add_loop_test(tcase, test_step_of_a_script_with_a_trap_is_signalled_late, 0, N_FORMS);
+    tcase_add_loop_test(tcase, test_late_orphan_is_signalled, 0, N_FORMS);
+    tcase_add_loop_test(tcase, test_stopped_step_is_continued, 0, N_FORMS);
     tcase_add_loop_test(tcase, test_helper_of_a_cleanup_is_not_terminated, 0, N_FORMS);
     tcase_add_loop_test(tcase, test_background_work_cleans_up_under_the_lock, 0, 2);
     tcase_add_test(tcase, test_cleanup_is_not_stopped_by_the_terminal);

@@ -25,13 +25,22 @@ local ARGUMENTS = {
 
 local texts, are_queues_empty = read_texts(), no_host_waits()
 
+-- The parts are included here, so that the usual call does not build their functions.
+local function report_loss(i, own_value)
+    -- #include "parts/value.lua"
+    -- #include "parts/revoked.lua"
+    local text = read_lock(read_request(i)) -- MGET also reports a key of another type as missing
+    require_master() -- a replica might only have missed the lock
+    if is_revoked(text, own_value) then
+        return TAKEN_BY_FORCE
+    end
+    return text and TAKEN or GONE
+end
+
 local function refresh(i)
     local key, value, ttl_ms, n_fences, expiry = KEYS[i], arguments(i)
     if texts[i] ~= value then
-        -- MGET also reports a key of another type as missing.
-        local text = read_lock(read_request(i))
-        require_master() -- a replica might only have missed the lock
-        return text and TAKEN or GONE
+        return report_loss(i, value)
     end
     local line = OURS
     if n_fences ~= '0' then

@@ -32,6 +32,7 @@ local ARGUMENTS = {
 -- #include "parts/fence.lua"
 -- #include "parts/request.lua"
 -- #include "parts/value.lua"
+-- #include "parts/revoked.lua"
 -- #include "parts/messages.lua"
 -- #include "parts/queue.lua"
 -- #include "parts/taken.lua"
@@ -54,6 +55,9 @@ local function refresh_shared(i)
     local request = read_request(i, are_queues_empty)
     local holders = read_holders(request, read_lock(request, texts[i]))
     require_master()
+    if is_revoked(holders.text, request.value) then
+        return TAKEN_BY_FORCE
+    end
     local own = holders.by_value[request.value]
     if not own or own.sent_ms == OFFERED then
         return report_loss(request, holders)

@@ -21,6 +21,7 @@
 
 -- #include "parts/reply.lua"
 -- #include "parts/value.lua"
+-- #include "parts/revoked.lua"
 
 local LOCK = KEYS[1]
 local value = ARGV[1]
@@ -50,20 +51,6 @@ end
 local function clock_ms()
     local time = redis.call('TIME')
     return time[1] * 1000 + math.floor(time[2] / 1000)
-end
-
--- Whether a force_unlock has marked the caller's lease. An expired line does not count, because old
--- data can have the mark of an offer from before the caller acquired the key.
-local function is_revoked(stored)
-    if not begins(stored, REVOKED) then
-        return false
-    end
-    for who, end_ms in string.gmatch(stored, '(%S+) %d+ (%d+) %d+,') do
-        if who == value then
-            return tonumber(end_ms) > clock_ms()
-        end
-    end
-    return stored == REVOKED .. value
 end
 
 -- Never shortens the life of a key that already has this text.
@@ -142,8 +129,8 @@ if type(stored) == 'table' or (stored and not is_of_a_daemon(stored)) then
     return LOST
 elseif is_rest then
     return restore_rest(stored, may_replace)
-elseif stored and is_revoked(stored) then
-    return LOST -- the mark stays, because it also protects the other revoked holders
+elseif is_revoked(stored, value) then
+    return {TAKEN_BY_FORCE}
 elseif kind == '' then
     return restore_exclusive(stored, may_replace)
 end

@@ -71,15 +71,14 @@ static void notice_lose_detached(struct session *session, const struct fx_notice
 {
     switch (notice->reason) {
     case ENDING_MAX_HOLD:
-    case ENDING_FORCED:
-        /* The holder or an administrator has chosen this end, so the key is free at once. */
+        /* The holder has chosen this end, so the key is free at once. */
         notice_unlock_detached(session, notice);
         break;
     case ENDING_SHUTDOWN:
         /* The holder does not know that the daemon stops, so the key stays locked. */
         break;
     default:
-        /* The grant is gone, or the core ends it at the time that the holder knows. */
+        /* The grant is gone, or lasts until the holder unlocks or its validity has ended. */
         session_end_idle(session);
         break;
     }

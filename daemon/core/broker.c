@@ -266,7 +266,7 @@ static void broker_on_other_host(struct broker *broker, const struct event *even
     } else if (event->kind == EV_HOSTS) {
         recovery_ask_all(broker);
     } else if (event->kind == EV_REVOKED) {
-        grant_revoke_all(broker, id_map_find(&broker->leases, event->revoked_lease_id));
+        redis_events_revoked(broker, event->revoked_lease_id);
     } else if (event->kind == EV_INQUIRY) {
         inquiry_take(broker, &event->hint);
     } else if (event->kind == EV_RESPONSE) {

@@ -35,3 +35,16 @@ end
 local function kind_of(value)
     return string.sub(value, VALUE_LEN + 1)
 end
+
+local UUID_VERSION_AT = #'xxxxxxxx-xxxx-' + 1
+local UUID_VARIANT_AT = #'xxxxxxxx-xxxx-xxxx-' + 1
+
+-- Whether the lease can outlast its holders. Then its daemon responds to inquiries.
+local function can_linger(value)
+    return string.sub(value, UUID_VERSION_AT, UUID_VERSION_AT) == '8'
+end
+
+-- Each value of a daemon has one of these two marks (daemon/redis/lease_values.h).
+local function never_lingers(value)
+    return string.sub(value, UUID_VARIANT_AT, UUID_VARIANT_AT) == 'c'
+end

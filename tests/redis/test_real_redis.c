@@ -101,7 +101,8 @@ static void real_open_store(void)
     store_stage_open_loop();
     server = script_stage_start_server();
     redisContext *conn = redisConnectUnix(redis_server_socket(server));
-    freeReplyObject(redisCommand(conn, "SET rlockd:fence 1")); /* as a roll call does */
+    /* A roll call does the same. */
+    freeReplyObject(redisCommand(conn, "MSET rlockd:fence 1 rlockd:history %s", "clear 1 a"));
     redisFree(conn);
     store_stage_open_server(redis_server_socket(server));
     STORE_STAGE_UNTIL(store_stage.state == LINK_UP);

@@ -46,7 +46,7 @@ static const struct {
     {"doubt 7 a", OURS, "0", "ours", OURS},
     {"doubt 7 a", THEIRS, "0", "ours", OURS},
     {"doubt 7 a", RESTING, "0", "ours", OURS},
-    {"doubt 7 a", "rlockd:resting " OURS, "0", "taken", "rlockd:resting " OURS},
+    {"doubt 7 a", "rlockd:resting " OURS, "0", "taken revoked=1", "rlockd:resting " OURS},
     {"doubt 7 a", "rlockd:resting " THEIRS, "0", "ours", OURS},
     {"doubt 7 a", "a program", "0", "taken", "a program"},
     {"clear 7 a", THEIRS, "0", "gone", THEIRS},
@@ -145,7 +145,7 @@ START_TEST(test_nothing_that_redis_has_of_our_permits_is_undone)
     set("k", texts[_i]);
     const char *line = script_stage_call(conn, SCRIPT_RESTORE,
                                          "2 k rlockd:history %s 1000 7 1 1 0 3", OURS ":limit");
-    ck_assert_str_eq(line, _i == 0 ? "taken" : "ours permits=1");
+    ck_assert_str_eq(line, _i == 0 ? "taken revoked=1" : "ours permits=1");
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_str_eq(reply->str, texts[_i]);
     freeReplyObject(reply);

@@ -700,10 +700,13 @@ END_TEST
 Suite *test_script_suite(void);
 /* --- what else there may be ------------------------------------------------------------------- */
 
+#define FORCED_UUID "11111111-1111-4111-c111-111111111111"
+#define FORCED FORCED_UUID "/" B_INSTANCE
+
 static void expect_inspected(const char *how, const char *type, long long ttl_max, bool is_own,
                              bool is_deleted)
 {
-    redisReply *reply = run("EVAL %s 1 %s %s 0 0", scripts[SCRIPT_INSPECT].text, KEY, how);
+    redisReply *reply = run("EVAL %s 1 %s %s 0", scripts[SCRIPT_INSPECT].text, KEY, how);
     ck_assert_uint_eq(reply->elements, 4);
     ck_assert_str_eq(reply->element[0]->str, type);
     ck_assert_int_le(reply->element[1]->integer, ttl_max);
@@ -718,11 +721,12 @@ START_TEST(test_inspect)
 {
     expect_inspected("0", "none", -2, false, false);
     expect_inspected("1", "none", -2, false, false);
-    DO("SET %s %s PX 10000", KEY, C);
-    expect_inspected("0", "string cccccccc-cccc-4ccc-8ccc-cccccccccccc", 10000, true, false);
+    DO("SET %s " FORCED " PX 10000", KEY);
+    expect_inspected("0", "string " B_INSTANCE, 10000, true, false);
     DO("SET %s theirs", KEY);
     expect_inspected("0", "string", -1, false, false);
-    expect_inspected("1", "string", -1, false, true);
+    expect_inspected("1", "string", -1, false, false);
+    expect_inspected("2", "string", -1, false, true);
     expect_inspected("0", "none", -2, false, false);
     DO("HSET %s field value", KEY);
     expect_inspected("0", "hash", -1, false, false);
@@ -737,24 +741,24 @@ START_TEST(test_taken_away)
 {
     static const enum verb ways[] = {UNLOCK, ALONE};
     for (int i = 0; i < 2; i++) {
-        DO("SET %s " B " PX 9000", KEY);
+        DO("SET %s " FORCED " PX 9000", KEY);
         for (int j = 0; j < 2; j++) { /* an impatient administrator */
             redisReply *reply = run("EVAL %s 1 %s 1 0", scripts[SCRIPT_INSPECT].text, KEY);
             ck_assert_str_eq(reply->element[0]->str, "string " B_INSTANCE);
             ck_assert_int_eq(reply->element[3]->integer, 2);
             freeReplyObject(reply);
-            expect_heard(B_INSTANCE, "revoke 11111111-1111-4111-8111-111111111111 " KEY);
-            expect_holder("rlockd:resting " B);
+            expect_heard(B_INSTANCE, "revoke " FORCED_UUID " " KEY);
+            expect_holder("rlockd:resting " FORCED);
         }
         ck_assert_int_gt(run_integer("PTTL %s", KEY), 5000);
-        ck_assert_str_eq(call(REFRESH, B, 9000, 0), "taken");
+        ck_assert_str_eq(call(REFRESH, FORCED, 9000, 0), "taken revoked=1");
         ck_assert_str_eq(call(ways[i], C, 0, 0), "taken");
-        ck_assert_str_eq(call(ways[i], B, 0, 0), "ours");
+        ck_assert_str_eq(call(ways[i], FORCED, 0, 0), "ours");
         expect_holder(NULL);
     }
-    DO("SET %s " B " PX 9000", KEY);
+    DO("SET %s " FORCED " PX 9000", KEY);
     freeReplyObject(run("EVAL %s 1 %s 1 1", scripts[SCRIPT_INSPECT].text, KEY));
-    expect_heard(B_INSTANCE, "revoke 11111111-1111-4111-8111-111111111111 " KEY);
+    expect_heard(B_INSTANCE, "revoke " FORCED_UUID " " KEY);
     expect_holder(NULL);
 }
 END_TEST

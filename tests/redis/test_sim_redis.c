@@ -37,6 +37,7 @@ enum { ARGS_MAX = 48, SAID_CAP = 512, CALLS_MAX = 24 };
 #define A "11111111-1111-4111-8111-111111111111/aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
 #define B_INSTANCE "bbbbbbbb-bbbb-4bbb-8bbb-bbbbbbbbbbbb"
 #define B "22222222-2222-4222-8222-222222222222/" B_INSTANCE
+#define MARKED_B "22222222-2222-4222-c222-222222222222/" B_INSTANCE /* as inspect.lua needs it */
 #define B2 "33333333-3333-4333-8333-333333333333/" B_INSTANCE
 #define C "44444444-4444-4444-8444-444444444444/cccccccc-cccc-4ccc-8ccc-cccccccccccc"
 #define LOCK(value) "EVAL lock" KEYS value " 10000 64 5000 queue 0"
@@ -378,9 +379,9 @@ static const char *const rows[][CALLS_MAX] = {
      UNLOCK(A)},
     {LOCK(B), "EVAL unlock" KEYS B " 5000 3000", "EVAL unlock" KEYS B " 5000 3000", "PTTL k",
      "EVAL inspect 1 k", LOCK(A), UNLOCK(B)},
-    {"EVAL inspect 1 k", "SET k " B " PX 10000", "EVAL inspect 1 k", "HSET h f v",
-     "EVAL inspect 1 h 1 0 0", "EVAL inspect 1 h 2 0 0", "EXISTS h", "EVAL inspect 1 k 1 0 0",
-     "EXISTS k", "ZADD z NX 1 a", "EVAL inspect 1 z", "EVAL inspect 1 none 1 0 0"},
+    {"EVAL inspect 1 k", "SET k " MARKED_B " PX 10000", "EVAL inspect 1 k", "HSET h f v",
+     "EVAL inspect 1 h 1 0", "EVAL inspect 1 h 2 0", "EXISTS h", "EVAL inspect 1 k 1 0", "GET k",
+     "ZADD z NX 1 a", "EVAL inspect 1 z", "EVAL inspect 1 none 1 0"},
     {"SET k mine PX 90000", "EVAL refresh" KEYS "mine 5000 0 shorten", "PTTL k",
      "EVAL refresh" KEYS "other 90000 0 shorten", "PTTL k"},
     /* Commands with several keys. */

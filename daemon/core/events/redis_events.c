@@ -9,6 +9,7 @@
 #include "daemon/core/events/redis_events.h"
 
 #include "daemon/core/leases/acquire.h"
+#include "daemon/core/leases/grant.h"
 #include "daemon/core/leases/release.h"
 #include "daemon/core/leases/renew.h"
 #include "daemon/core/leases/renew_answer.h"
@@ -174,6 +175,20 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
     }
 }
 
+/* The message does not say whether the key was marked or deleted, so a renewal finds that out. A
+ * deleted lease must end, or a recovery would restore it in the place of its successor. */
+void redis_events_revoked(struct broker *broker, uint64_t lease_id)
+{
+    struct lease *lease = id_map_find(&broker->leases, lease_id);
+    if (lease == NULL) {
+        return;
+    }
+    grant_revoke_all(broker, lease);
+    if (lease->state == LEASE_HELD) {
+        lease->must_tell_redis = true;
+    }
+}
+
 /* --- questions -------------------------------------------------------------------------------- */
 
 /* The key was deleted. A lease that is held now is older than that, since commands are answered in
@@ -208,19 +223,28 @@ static void redis_events_ended_cooldown(struct broker *broker, const struct ev_q
 
 static void redis_events_forced(struct broker *broker, const struct ev_queried *queried)
 {
+    const struct ev_request *from = &queried->from;
+    /* The key might have been lost in the move, and its holder is about to restore it. */
+    if (queried->answer == ANSWER_GONE &&
+        route_has_just_moved(broker, from->key, from->key_len, queried->sent_at_ms)) {
+        emit_refused(broker, from, REFUSED_UNAVAILABLE)->last_error = ROUTE_JUST_MOVED;
+        return;
+    }
     if (queried->only_cooldown) {
         redis_events_ended_cooldown(broker, queried);
         return;
     }
     if (queried->answer == ANSWER_OURS) {
         if (!queried->is_told) { /* otherwise this daemon gets the message, too */
-            redis_events_lose_forced(broker, &queried->from);
+            redis_events_lose_forced(broker, from);
         }
-        emit_reply(broker, FX_FORCED, &queried->from);
+        struct fx_reply *reply = emit_reply(broker, FX_FORCED, from);
+        reply->is_kept = queried->is_told;
+        reply->remaining_ms = queried->remaining_ms;
         return;
     }
-    /* There is no such key, or it is not a string. */
-    struct fx_reply *reply = emit_refused(broker, &queried->from, REFUSED_NOT_HELD);
+    /* There is no such key, or no daemon has written it. */
+    struct fx_reply *reply = emit_refused(broker, from, REFUSED_NOT_HELD);
     reply->why = queried->answer == ANSWER_GONE ? ENDING_DELETED : ENDING_NEVER;
     reply->type = queried->type;
 }
@@ -241,8 +265,13 @@ static void redis_events_inspected(struct broker *broker, const struct ev_querie
 void redis_events_query(struct broker *broker, const struct ev_queried *queried)
 {
     throttle_answered(broker, queried->route_id, queried->sent_at_ms);
-    if (queried->has_evicted) {
-        recovery_on_eviction(broker, route_of(broker, queried->from.key, queried->from.key_len));
+    if (queried->needs_roll_call) {
+        struct route *route = route_of(broker, queried->from.key, queried->from.key_len);
+        if (queried->was_force) {
+            recovery_suspect(broker, route);
+        } else {
+            recovery_on_eviction(broker, route);
+        }
     }
     const struct key *key = key_find(broker, queried->from.key, queried->from.key_len);
     bool is_known = !queried->was_force && key != NULL && key_has_lease(key);

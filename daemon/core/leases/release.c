@@ -209,7 +209,7 @@ bool release_settle(struct broker *broker, struct lease *lease)
     assert(lease->state == LEASE_RELEASING);
     /* The lease was deleted unnoticed, and restoring it would end the lock of its successor. */
     if (lease_is_believed(lease, broker->now_ms) && release_has_successor(lease)) {
-        lease->use = USE_REVOKED;
+        lease->release->believed_until_ms = RELEASE_AT_ONCE;
     }
     /* A rest that force_unlock has ended is not restored. */
     bool has_rest_to_restore = lease->must_restore && lease_has_rest(lease);
@@ -217,7 +217,7 @@ bool release_settle(struct broker *broker, struct lease *lease)
         release_settle_rest(broker, lease);
         return false;
     }
-    /* The validity has ended, or the lease was revoked, before it could be restored. */
+    /* The validity has ended, or a successor has come, before the lease could be restored. */
     if (!has_rest_to_restore && !lease_is_believed(lease, broker->now_ms)) {
         recovery_unmark(lease);
     }
@@ -306,8 +306,9 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         key_touch(broker, lease->key);
         return;
     }
-    /* The lease itself was restored, so its release is still to come. */
-    if (outcome->is_restore && outcome->answer == ANSWER_OURS && !lease_has_rest(lease)) {
+    /* The lease itself was restored, or is marked, so its release is still to come. */
+    bool keeps_key = outcome->answer == ANSWER_OURS || outcome->is_revoked;
+    if (outcome->is_restore && keeps_key && !lease_has_rest(lease)) {
         if (lease_awaits(lease, outcome)) {
             lease_end_command(lease);
         }

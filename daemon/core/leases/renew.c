@@ -252,13 +252,14 @@ static bool renew_has_auto_refresh(const struct key *key)
 static enum renew_need renew_need(struct broker *broker, struct key *key)
 {
     const struct lease *lease = key->lease;
-    /* force_unlock has sent `lost` to the holders. The lease lasts until they stop, or lost_at. */
-    if (lease->use == USE_REVOKED) {
-        return NEED_NONE;
-    }
     /* No host gets a new lock until this renewal has restored the lease. */
     if (lease->must_restore) {
         return NEED_EARLY;
+    }
+    /* force_unlock has sent `lost` to the holders. The lease lasts until they stop, or lost_at. One
+     * renewal finds out whether the key was deleted instead (redis_events_revoked()). */
+    if (lease->use == USE_REVOKED) {
+        return lease->must_tell_redis ? NEED_EARLY : NEED_NONE;
     }
     /* A client has called `refresh`, and waits for the result. */
     if (pending_reply_has_unsent(lease)) {
@@ -459,7 +460,8 @@ void renew_pursue(struct broker *broker, struct key *key)
 
 void renew_repeat_changes(struct lease *lease, const struct lease_command *renewal)
 {
-    lease->must_tell_redis |= renewal->gives_back || lease_has_rest(lease);
+    lease->must_tell_redis |=
+        renewal->gives_back || lease_has_rest(lease) || lease->use == USE_REVOKED;
 }
 
 /* Stops waiting for the renewal. Its refreshes count as unsent, and so cause another renewal. */
@@ -482,20 +484,12 @@ static void renew_time_out(struct broker *broker, struct key *key)
 void renew_lose(struct broker *broker, struct key *key, enum ending ending)
 {
     struct lease *lease = key->lease;
-    int64_t believed_until_ms = RELEASE_AT_ONCE;
     assert(lease != NULL && ending != ENDING_EXPIRED);
-    /* Redis also answers "taken" if this daemon has missed the message of a force_unlock. Redis
-     * then keeps the permits so that their holders can stop, and no release must free them
-     * earlier. They might also be another host's by now, so no recovery restores them. */
-    if (ending == ENDING_TAKEN && !lease_is_exclusive(lease) && key_n_reported(key) > 0) {
-        believed_until_ms = lease->times.valid_until_ms;
-        lease->use = USE_REVOKED;
-    }
     grant_end_all(broker, key, ending);
     pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, ending, NULL);
     key_prompt(broker, key); /* the waiting claims queue in Redis at once */
     lease->rests_until_ms = 0;
-    release_leftover(broker, lease, believed_until_ms);
+    release_leftover(broker, lease, RELEASE_AT_ONCE);
 }
 
 static void renew_expire(struct broker *broker, struct key *key)
@@ -538,10 +532,6 @@ void renew_settle(struct broker *broker, struct key *key)
         lease->presence = PRESENCE_ASSUMED; /* the report does not apply to the release */
         renew_lose(broker, key, lease->loss);
         return;
-    }
-    /* A revoked lease is not restored: force_unlock might have deleted it on purpose. */
-    if (lease->use == USE_REVOKED) {
-        recovery_unmark(lease);
     }
     /* A lease that only waits for permits has nothing to restore, and old data can list permits
      * that it has returned. So it is released, and its claims ask again with a new value. */

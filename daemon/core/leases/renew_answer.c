@@ -2,9 +2,10 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * There are three kinds of answer:
+ * There are four kinds of answer:
  *
  *      ours                the lease's times move on, even if the renewal had timed out
+ *      revoked             the holders get `lost`, and keep the key until they have stopped
  *      gone or taken       the lease is in question until the next roll call (recovery.h)
  *      anything else       the renewal is retried after a pause, and the lease's times stay
  *
@@ -95,6 +96,11 @@ static void renew_answer_missing(struct broker *broker, struct lease *lease,
     /* Refreshes wait for the next renewal, or for the roll call. */
     if (renewal != NULL) {
         pending_reply_mark_sent(lease, false);
+    }
+    /* This daemon might have missed the message of a force_unlock. */
+    if (outcome->is_revoked) {
+        grant_revoke_all(broker, lease);
+        return;
     }
     /* The lease cannot be restored, because another program or a successor has the key. */
     if (outcome->is_restore) {

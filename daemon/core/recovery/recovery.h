@@ -88,8 +88,12 @@
  *     does not restore the rest of a nightly job.
  *   - A daemon that stops with a rest stays on the list. Redis and A restart together, and B runs
  *     the job again before A is back.
- *   - A lease that force_unlock has marked is not restored (lua/restore.lua). B has missed the
- *     message and removes the mark, and A's permits are granted while their holder is still ending.
+ *   - A revoked lease is restored, too. Redis loses the mark of a force_unlock, and B gets K while
+ *     A's holder is still ending.
+ *   - Restoring leaves that mark as it is (lua/restore.lua). B has missed the message and removes
+ *     the mark, and A's permits are granted while their holder is still ending.
+ *   - A force_unlock fails during a recovery (lua/inspect.lua). B reports that nobody holds K, and
+ *     then A restores it.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
  *     replaced (lua/restore.lua). A returns after its window, and takes K away from B.
  *   - A late daemon drops a rest whose key another daemon has acquired. Redis loses data again, and

@@ -294,7 +294,7 @@ bool lease_rests(const struct lease *lease, int64_t now_ms)
 
 bool lease_is_believed(const struct lease *lease, int64_t now_ms)
 {
-    return lease->use != USE_REVOKED && now_ms < lease->release->believed_until_ms;
+    return now_ms < lease->release->believed_until_ms;
 }
 
 bool lease_keeps_key(const struct lease *lease, int64_t now_ms)

@@ -47,8 +47,7 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
 /*
  * Whether a held lease is available to claims. force_unlock can also revoke a lease whose acquire
  * is in flight. If that acquire fails, the lease is USE_ACTIVE again. A force_unlock that gives the
- * holders no time to stop revokes nothing, and ends the lease at once. A RELEASING lease also
- * counts as revoked if its key is known to have another holder.
+ * holders no time to stop ends the lease, as soon as its daemon has found that the key is deleted.
  *
  *                  no grant and no claim is left
  *      USE_ACTIVE -------------------------------> USE_LINGERING --> given up when its time is over
@@ -60,7 +59,7 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
 enum __attribute__((packed)) lease_use {
     USE_ACTIVE = 0,
     USE_LINGERING, /* kept for the next local claim, or until a joint release (linger.h) */
-    USE_REVOKED,   /* the lease gets no more grants or renewals, and is not restored */
+    USE_REVOKED,   /* no more grants or regular renewals; a recovery still restores the lease */
 };
 
 /*
@@ -170,7 +169,7 @@ struct lease {
     enum lease_presence presence;
     bool must_restore;      /* Redis might have lost the lease, so the next command restores it */
     bool is_awaited;        /* a recovery waits for that command, see n_to_restore in route.h */
-    bool must_tell_redis;   /* Redis has yet to learn of returned permits, or of a rest */
+    bool must_tell_redis;   /* returned permits, a rest or a revocation need a renewal */
     enum ending loss;       /* QUESTIONED, LOST: whether Redis reported the key as gone or taken */
     int32_t limit;          /* as in terms.h; see lease_is_exclusive() and its neighbours */
     int32_t n_permits;      /* the permits that a counted lease has for certain */
@@ -368,7 +367,7 @@ int64_t lease_cooldown_from(const struct lease *lease, int64_t now_ms);
 bool lease_is_for_one(const struct lease *lease);
 /* Whether the key would stay locked after a release at this time. */
 bool lease_rests(const struct lease *lease, int64_t now_ms);
-/* Whether a former holder might rely on a RELEASING lease that has not been revoked. */
+/* Whether a former holder might rely on a RELEASING lease. */
 bool lease_is_believed(const struct lease *lease, int64_t now_ms);
 /* Whether a recovery must restore a RELEASING lease: it is believed, or its key rests. */
 bool lease_keeps_key(const struct lease *lease, int64_t now_ms);

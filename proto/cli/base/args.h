@@ -54,7 +54,7 @@ struct args {
     bool all_hosts;      /* list, history, top: also the keys of other hosts */
     bool is_json, is_prometheus, with_redis;
     bool forgets;       /* jobs: deletes the record of the key */
-    bool is_any_type;   /* force-unlock: also deletes a key of Redis that is not a string */
+    bool is_any_type;   /* force-unlock: also deletes a key that rlockd did not write */
     bool is_now;        /* force-unlock: does not wait until the holder has stopped */
     const char *socket; /* the path of --socket; NULL: not given */
     char *rest_room[4]; /* storage for `rest`, unless `rest` points into argv */

@@ -485,10 +485,10 @@ START_TEST(test_taken_away)
     int id = hosts_wait(next, 1);
     (void)client_call(admin, "force_unlock", "{'key':'k'%s}", is_now ? ",'now':true" : "");
     ck_assert_str_eq(member_text(client_expect_notice(holder, "lost"), "reason"), "forced");
-    client_expect_nothing(next);
     if (!is_now) {
+        client_expect_nothing(next);
         client_expect_error(holder, client_ask(holder, "unlock", "{'key':'k'}"), 2, "not_held");
-    } else {
+    } else if (how[0] == '\0') { /* a former reader's daemon offers the key to the next host */
         ck_assert(!probe_has(scene.probe, "k"));
         /* No message announces the deletion, so the next attempt finds it. */
         scene_pass_ms(RLOCKD_TTL_MS + 1);
@@ -516,17 +516,6 @@ START_TEST(test_taken_away_from_several)
     client_expect_nothing(next);
     client_close(b);
     (void)hosts_expect_grant(next, id);
-}
-END_TEST
-
-/* A daemon that has died cannot tell its clients: the key is free at once. */
-START_TEST(test_taken_away_from_a_dead_daemon)
-{
-    (void)client_lock(hosts_client(1), "k");
-    rlockd_signal(hosts[1], SIGKILL);
-    AWAIT(hosts_n_listening() == n_hosts - 1);
-    (void)client_call(hosts_client(0), "force_unlock", "{'key':'k'}");
-    ck_assert(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -680,7 +669,6 @@ Suite *test_hosts_suite(void)
     tcase_add_test(tcase, test_rights_that_suffice);
     tcase_add_loop_test(tcase, test_taken_away, 0, 4);
     tcase_add_test(tcase, test_taken_away_from_several);
-    tcase_add_test(tcase, test_taken_away_from_a_dead_daemon);
     tcase = hosts_case(suite, "who ask again", hosts_open_usual);
     tcase_add_test(tcase, test_the_next_in_the_queue_is_stopped);
     tcase_add_test(tcase, test_redis_forgets);

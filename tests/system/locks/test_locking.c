@@ -292,10 +292,6 @@ START_TEST(test_force_unlock)
     ck_assert(probe_has(scene.probe, "k")); /* the holder has until its validity ends */
     scene_pass_ms(RLOCKD_TTL_MS + 1);
     AWAIT(!probe_has(scene.probe, "k"));
-
-    probe_do(scene.probe, "SET k foreign PX 600000");
-    client_call(scene_client(), "force_unlock", "{'key':'k'}");
-    ck_assert(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -378,7 +374,7 @@ START_TEST(test_what_is_not_ours)
     ck_assert(probe_has(scene.probe, "h"));
     client_call(client, "force_unlock", "{'key':'h','any_type':true}");
     ck_assert(!probe_has(scene.probe, "h"));
-    client_call(client, "force_unlock", "{'key':'f'}");
+    client_call(client, "force_unlock", "{'key':'f','any_type':true}");
     ck_assert(!probe_has(scene.probe, "f"));
 }
 END_TEST

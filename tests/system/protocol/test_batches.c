@@ -245,7 +245,8 @@ START_TEST(test_force_unlock_comes_after_the_lock)
     json_t *replies;
     probe_do(scene.probe, "SET k foreign PX 600000");
     client_send(client, "[{'jsonrpc':'2.0','id':1,'method':'try_lock','params':{'key':'k'}},"
-                        "{'jsonrpc':'2.0','id':2,'method':'force_unlock','params':{'key':'k'}},"
+                        "{'jsonrpc':'2.0','id':2,'method':'force_unlock',"
+                        "'params':{'key':'k','any_type':true}},"
                         "{'jsonrpc':'2.0','id':3,'method':'inspect','params':{'key':'k'}},"
                         "{'jsonrpc':'2.0','id':4,'method':'try_lock','params':{'key':'k'}}]");
     replies = client_message(client);

@@ -47,7 +47,7 @@ static const struct leaving_row {
     const char *member; /* of the result */
 } leaving_rows[] = {
     {CALL("1", "inspect", "'key':'k'"), "state"},
-    {CALL("1", "force_unlock", "'key':'k'"), "key"},
+    {CALL("1", "force_unlock", "'key':'k','any_type':true"), "key"},
     {CALL("1", "list", ""), "locks"},
     {CALL("1", "hello", ""), "version"},
     {CALL("1", "stats", ""), "connections"},

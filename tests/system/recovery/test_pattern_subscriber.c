@@ -114,16 +114,6 @@ START_TEST(test_key_is_offered_to_a_live_waiter)
 }
 END_TEST
 
-/* No daemon is left that could report the end of the holder, so the key is deleted at once. */
-START_TEST(test_force_unlock_deletes_the_key_of_a_dead_daemon)
-{
-    probe_do(scene.probe, "SET k " DEAD_VALUE " PX 60000");
-    watch_everything(_i);
-    client_call(scene_client(), "force_unlock", "{'key':'k'}");
-    ck_assert(!probe_has(scene.probe, "k"));
-}
-END_TEST
-
 /* A try waits for a response for half of its timeout, which is longer than this test may take. */
 START_TEST(test_try_does_not_wait_for_a_dead_daemon)
 {
@@ -159,7 +149,6 @@ Suite *test_pattern_subscriber_suite(void)
     tcase_add_loop_test(tcase, test_dead_waiter_does_not_reserve_permits, 0, N_RIGHTS);
     tcase_add_loop_test(tcase, test_key_is_not_offered_to_a_dead_waiter, 0, N_RIGHTS);
     tcase_add_loop_test(tcase, test_key_is_offered_to_a_live_waiter, 0, N_RIGHTS);
-    tcase_add_loop_test(tcase, test_force_unlock_deletes_the_key_of_a_dead_daemon, 0, N_RIGHTS);
     tcase_add_loop_test(tcase, test_try_does_not_wait_for_a_dead_daemon, 0, N_RIGHTS);
     tcase_add_loop_test(tcase, test_question_to_a_dead_daemon, 0, N_RIGHTS);
     suite_add_tcase(suite, tcase);

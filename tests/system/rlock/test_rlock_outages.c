@@ -426,16 +426,21 @@ START_TEST(test_force_unlock_ends_the_job_at_once)
 }
 END_TEST
 
-START_TEST(test_force_unlock_warns_of_a_job_without_a_daemon)
+/* The daemon restarts from its journal, finds the mark, and frees the key after the job. */
+START_TEST(test_force_unlock_waits_for_a_job_without_a_daemon)
 {
     struct command *job = start_job(DAILY);
     scene_follow_waits();
     stop_daemon();
     job_expect_end(job_start_line(other, "rlock force-unlock job"), 0,
-                   "*might still be working*2 minutes*if the key is still locked, add --now\n");
+                   "*; the holder might still be working, so the key stays locked for up to *h*; "
+                   "--now frees it at once\n");
+    ck_assert(probe_has(scene.probe, "job"));
     restart_daemon();
     command_expect(job, "lost job");
     ck_assert_int_eq(command_wait(job), EX_TEMPFAIL);
+    scene_stop_clock();
+    AWAIT(!probe_has(scene.probe, "job"));
 }
 END_TEST
 
@@ -482,7 +487,7 @@ Suite *test_rlock_outages_suite(void)
     tcase_add_loop_test(tcase, test_job_with_a_short_period_runs_in_each_one, 0, 2);
     tcase_add_loop_test(tcase, test_job_counts_as_running_while_it_outlives_its_daemon, 0, 2);
     tcase_add_test(tcase, test_force_unlock_ends_the_job_at_once);
-    tcase_add_test(tcase, test_force_unlock_warns_of_a_job_without_a_daemon);
+    tcase_add_test(tcase, test_force_unlock_waits_for_a_job_without_a_daemon);
     tcase_add_loop_test(tcase, test_sigterm_ends_a_job_in_an_outage, 0, COUNT(outages));
     return suite;
 }

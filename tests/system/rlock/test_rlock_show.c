@@ -251,7 +251,7 @@ START_TEST(test_command_after_restart)
 END_TEST
 
 /* The key as another rlockd sets it. */
-#define ELSEWHERE "11111111-1111-4111-8111-111111111111/22222222-2222-4222-8222-222222222222"
+#define ELSEWHERE "11111111-1111-4111-c111-111111111111/22222222-2222-4222-8222-222222222222"
 
 START_TEST(test_show)
 {
@@ -430,7 +430,7 @@ START_TEST(test_force_unlock)
     ck_assert(show_says(said, "disk: taken from pid %d (", (int)getpid()));
     free(said);
     client_expect_notice(show_holder, "lost");
-    said = rlock_says(0, "force-unlock", "tape", NULL);
+    said = rlock_says(0, "force-unlock", "--any-type", "tape", NULL);
     ck_assert(show_says(said, "tape: deleted in Redis"));
     ck_assert(!probe_has(scene.probe, "tape"));
     free(said);
@@ -442,7 +442,7 @@ START_TEST(test_force_unlock)
     ck_assert_str_eq(said, "rlock: nobody holds door\n");
     free(said);
     probe_do(scene.probe, "SET tape x PX 60000");
-    said = rlock_says(0, "force-unlock", "--json", "tape", NULL);
+    said = rlock_says(0, "force-unlock", "--json", "--any-type", "tape", NULL);
     ck_assert_str_eq(said, "{\"key\":\"tape\"}\n");
     ck_assert(!probe_has(scene.probe, "tape"));
     free(said);
@@ -466,9 +466,8 @@ START_TEST(test_force_unlock_says_from_whom)
     client_call(second, "lock", "{'key':'readers','mode':'shared'}");
     char *said = rlock_says(0, "force-unlock", "readers", NULL);
     ck_assert(show_says(said, "readers: taken from pid %d (", (int)getpid()));
-    ck_assert(show_says(
-        said,
-        " and others; the key is free when the last holder has ended, or at once with --now\n"));
+    ck_assert(show_says(said, " and others; the key is free when the last holder has ended, and "));
+    ck_assert(show_says(said, " at the latest; --now frees it at once\n"));
     free(said);
     client_expect_notice(first, "lost");
 
@@ -479,12 +478,11 @@ START_TEST(test_force_unlock_says_from_whom)
     ck_assert(!probe_has(scene.probe, "resting"));
     free(said);
 
-    /* There is no holder whose end could be waited for. */
     client_call(first, "lock", "{'key':'token','detached':true,'max_hold_ms':60000}");
-    said = rlock_says(0, "force-unlock", "token", NULL);
+    said = rlock_says(0, "force-unlock", "--now", "token", NULL);
     ck_assert(show_says(said, "token: taken from a token ("));
     ck_assert(!show_says(said, "; the key is free when"));
-    AWAIT(!probe_has(scene.probe, "token")); /* the daemon does not wait for Redis */
+    ck_assert(!probe_has(scene.probe, "token"));
     free(said);
 }
 END_TEST

@@ -143,7 +143,7 @@ static _Noreturn void death_speak(int fd, bool is_early)
     for (int i = 0; i < 100; i++) {
         client_tell(client, "ping", "{}");
     }
-    client_tell(client, "force_unlock", "{'key':'foreign'}");
+    client_tell(client, "force_unlock", "{'key':'foreign','any_type':true}");
     client_ask(client, "lock", "{'key':'k'}");
     _exit(0);
 }

@@ -454,6 +454,10 @@ START_TEST(test_last_request_is_dropped)
         (void)client_ask(client, row->method, "{%s,'token':'%s'}", row->keys, lock.token);
     }
     detached_hang_up(rlockd, client);
+    if (strcmp(row->method, "force_unlock") == 0) { /* the key waits for the end of the lease */
+        AWAIT(rlockd_log_has(scene.rlockd, "reason=forced"));
+        scene_pass_ms(RLOCKD_TTL_MS);
+    }
 
     AWAIT(scene_stat("detached") == 0);
     detached_expect_no_token(scene_client(), lock.token);

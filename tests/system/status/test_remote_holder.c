@@ -233,7 +233,7 @@ END_TEST
 START_TEST(test_other_answers_do_not_change_the_reply)
 {
     struct client *other = client_open(remote_other->socket_path);
-    probe_do(scene.probe, "SET p:m " FAKE_INSTANCE "/%s PX 600000",
+    probe_do(scene.probe, "SET p:m 11111111-1111-4111-c111-111111111111/%s PX 600000",
              member_text(client_query(other, "hello"), "instance"));
     client_lock(scene_client(), "k");
     rlockd_signal(scene.rlockd, SIGSTOP);
@@ -258,7 +258,7 @@ START_TEST(test_list)
     client_call(holder, "lock", "{'key':'a','note':'of a'}");
     client_call(holder, "lock", "{'key':'b','note':'of b'}");
     probe_do(scene.probe,
-             "SET p:c 11111111-1111-4111-8111-111111111111/" FAKE_INSTANCE " PX 600000");
+             "SET p:c 11111111-1111-4111-c111-111111111111/" FAKE_INSTANCE " PX 600000");
     (void)client_ask_lock(remote_asker, "a");
     (void)client_ask_lock(remote_asker, "b");
     (void)client_ask_lock(remote_asker, "c");

@@ -28,7 +28,7 @@ START_TEST(test_force_unlock_is_for_root)
     rights_expect_denied(other, "k");
     rights_expect_denied(other, "foreign");
     client_tell(other, "force_unlock", "{'key':'k'}"); /* nor in silence */
-    client_tell(other, "force_unlock", "{'key':'foreign'}");
+    client_tell(other, "force_unlock", "{'key':'foreign','any_type':true}");
     client_expect_nothing(other);
     client_expect_nothing(holder);
     ck_assert(probe_has(scene.probe, "k"));

@@ -174,18 +174,25 @@ START_TEST(test_a_lease_is_not_restored_over_its_successor_on_this_host)
     story_answer(story, 1, ANSWER_OURS);
     story_skip(story);
     story_forget(story);
-    story_expect(story, "[ 100] renew a #2 restore\n");
+    story_expect(story, "[ 100] renew a #3 restore\n");
 }
 END_TEST
 
-START_TEST(test_a_revoked_lease_is_not_restored)
+/* Its holder might still be ending. In the second half of the rows, Redis has kept the mark. */
+START_TEST(test_a_revoked_lease_is_restored)
 {
-    hold_until_cut_off(limits[_i], 100);
+    hold_until_cut_off(limits[_i % N_LIMITS], 100);
     story_until(story, 100);
     story_restart(story);
     story_revoked(story, 1);
-    story_skip(story);
     story_link(story, LINK_UP, NULL);
+    ck_assert_int_eq(recovery_state(), RECOVERY_RESTORING);
+    story_skip(story);
+    if (_i < N_LIMITS) {
+        story_answer(story, 1, ANSWER_OURS);
+    } else {
+        story_answer_revoked(story, 1);
+    }
     story_expect(story, "");
     ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
 }
@@ -209,7 +216,7 @@ Suite *test_story_believed_suite(void)
     tcase_add_loop_test(tcase, test_the_restoring_ends_with_the_validity, 0, N_LIMITS);
     tcase_add_loop_test(tcase, test_a_lease_is_not_restored_over_its_successor_on_this_host, 0,
                         N_LIMITS);
-    tcase_add_loop_test(tcase, test_a_revoked_lease_is_not_restored, 0, N_LIMITS);
+    tcase_add_loop_test(tcase, test_a_revoked_lease_is_restored, 0, 2 * N_LIMITS);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -510,13 +510,18 @@ START_TEST(what_is_taken_away_is_free_when_its_holder_has_ended)
                             "[   0] 9:9 forced a\n");
     } else {
         story_revoked(story, 1);
-        story_expect(story, "[   0] 1 lost a fence 100 (forced)\n");
+        story_answer_revoked(story, 2);
+        story_expect(story, "[   0] 1 lost a fence 100 (forced)\n"
+                            "[   0] renew a #2\n");
     }
     story_until(story, 500);
     story_unlock(story, 1, 3, "a", 0);
-    story_expect(story, "[ 500] 1:3 refused a not_held (forced)\n"
-                        "[ 500] lock a #2 ttl 1000 value 2\n"
-                        "[ 500] release a #3 value 1\n");
+    story_expect(story, _i == 0 ? "[ 500] 1:3 refused a not_held (forced)\n"
+                                  "[ 500] lock a #2 ttl 1000 value 2\n"
+                                  "[ 500] release a #3 value 1\n"
+                                : "[ 500] 1:3 refused a not_held (forced)\n"
+                                  "[ 500] lock a #3 ttl 1000 value 2\n"
+                                  "[ 500] release a #4 value 1\n");
 }
 END_TEST
 
@@ -541,22 +546,22 @@ START_TEST(what_is_taken_away_runs_out_if_its_holder_does_not_answer)
     story_take_away(story, 9, 9, "a");
     story_skip(story);
     story_until(story, 5000);
-    story_expect(story, "[ 981] forget value 1\n");
+    story_expect(story, "[ 988] forget value 1\n");
     story_expect_nothing_left(story);
 }
 END_TEST
 
-/* A client that takes its own lock away gives it up. */
-START_TEST(what_is_taken_away_from_oneself_is_free_at_once)
+/* Another thread of the same client might be working under the lock. */
+START_TEST(what_is_taken_away_from_oneself_waits_for_the_unlock)
 {
     hold(CLAIM());
     story_skip(story);
     story_take_away(story, 1, 2, "a");
-    story_answer(story, 2, ANSWER_OURS);
     story_expect(story, "[   0] 1 lost a fence 100 (forced)\n"
-                        "[   0] release a #2 value 1\n"
-                        "[   0] 1:2 forced a\n"
-                        "[   0] forget value 1\n");
+                        "[   0] 1:2 forced a\n");
+    story_unlock(story, 1, 3, "a", 0);
+    story_expect(story, "[   0] 1:3 refused a not_held (forced)\n"
+                        "[   0] release a #2 value 1\n");
 }
 END_TEST
 
@@ -950,7 +955,7 @@ Suite *test_story_leases_suite(void)
     tcase_add_test(tcase, an_unlock_is_answered_when_its_lease_is_taken_away);
     tcase_add_loop_test(tcase, what_is_taken_away_is_free_when_its_holder_has_ended, 0, 2);
     tcase_add_test(tcase, what_is_taken_away_runs_out_if_its_holder_does_not_answer);
-    tcase_add_test(tcase, what_is_taken_away_from_oneself_is_free_at_once);
+    tcase_add_test(tcase, what_is_taken_away_from_oneself_waits_for_the_unlock);
     tcase_add_test(tcase, what_is_taken_away_before_it_is_there_is_given_back);
     tcase_add_test(tcase, an_unlock_waits_for_the_hand_over);
     tcase_add_test(tcase, without_auto_refresh_a_shorter_lease_is_not_enough);

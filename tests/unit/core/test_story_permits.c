@@ -178,13 +178,14 @@ START_TEST(test_taken_away)
     story_claim(story, 1, 1, "a", OF_FOUR(1));
     story_answer(story, 1, ANSWER_OURS);
     story_revoked(story, 1);
+    story_answer_revoked(story, 2);
     story_skip(story);
     story_claim(story, 2, 2, "a", OF_FOUR(1));
     story_expect(story, "");
     story_unlock(story, 1, 3, "a", 0);
     story_expect(story, "[   0] 1:3 refused a not_held (forced)\n"
-                        "[   0] release a #2 value 1 limit 4 permits 0\n"
-                        "[   0] lock a #3 ttl 1000 value 2 limit 4 permits 1\n");
+                        "[   0] release a #3 value 1 limit 4 permits 0\n"
+                        "[   0] lock a #4 ttl 1000 value 2 limit 4 permits 1\n");
 }
 END_TEST
 
@@ -233,12 +234,12 @@ START_TEST(test_force_on_a_revoked_lease_asks_redis)
     } else {
         story_force(story, 2, 1, "a");
         story_expect(story, "[   0] force a\n"
-                            "[   0] release a #2 value 1\n");
+                            "[   0] release a #3 value 1\n");
     }
 }
 END_TEST
 
-/* The message of a force_unlock was lost, so a renewal finds the key taken. The release that gives
+/* The message of a force_unlock was lost, so a renewal finds the mark. The release that gives
  * up the place in the queue would also free the permit of a holder that is still at work. */
 START_TEST(test_a_taken_permit_is_not_released_under_its_holder)
 {
@@ -248,9 +249,8 @@ START_TEST(test_a_taken_permit_is_not_released_under_its_holder)
     story_answer_short(story, 2, 4);
     story_until(story, 100);
     story_skip(story);
-    story_answer(story, 3, ANSWER_TAKEN);
-    story_expect(story, "[ 100] 1 lost a fence 100 (taken)\n"
-                        "[ 100] lock a #4 ttl 1000 value 2 limit 4 permits 4, 4 at once\n");
+    story_answer_revoked(story, 3);
+    story_expect(story, "[ 100] 1 lost a fence 100 (forced)\n");
 }
 END_TEST
 

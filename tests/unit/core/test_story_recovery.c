@@ -328,7 +328,7 @@ START_TEST(test_a_lease_without_permits_is_not_restored)
 END_TEST
 
 /* The holder is still at work. In the second row, the restoring is already in flight. */
-START_TEST(test_a_revoked_lease_does_not_delay_the_report)
+START_TEST(test_a_revoked_lease_is_restored_before_the_report)
 {
     hold(1, "a");
     if (_i == 1) {
@@ -338,7 +338,10 @@ START_TEST(test_a_revoked_lease_does_not_delay_the_report)
     story_skip(story);
     if (_i == 0) {
         story_forget(story);
+        story_expect(story, "[   0] renew a #2 restore\n");
     }
+    ck_assert_int_eq(story_broker(story)->routes[0]->recovery.state, RECOVERY_RESTORING);
+    story_answer(story, 2, ANSWER_OURS);
     story_expect(story, "");
     ck_assert_int_eq(story_broker(story)->routes[0]->recovery.state, RECOVERY_REPORTED);
 }
@@ -612,7 +615,7 @@ Suite *test_story_recovery_suite(void)
     tcase_add_loop_test(tcase, test_a_failure_from_before_does_not_delay_the_restoring, 0, 2);
     tcase_add_loop_test(tcase, test_the_restoring_is_retried_at_the_pace_of_the_default_ttl, 0, 2);
     tcase_add_test(tcase, test_a_lease_without_permits_is_not_restored);
-    tcase_add_loop_test(tcase, test_a_revoked_lease_does_not_delay_the_report, 0, 2);
+    tcase_add_loop_test(tcase, test_a_revoked_lease_is_restored_before_the_report, 0, 2);
     tcase_add_test(tcase, test_a_refresh_outlasts_a_renewal_that_finds_nothing);
     tcase_add_test(tcase, test_a_lease_that_is_gone_in_a_doubt_is_set_again);
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);

@@ -617,12 +617,13 @@ START_TEST(test_queries)
     store_stage_order(row->kind, 0, 11);
     STORE_STAGE_UNTIL(store_stage.n_seen == 1);
     ck_assert_int_eq(store_stage.commands[0].script, SCRIPT_INSPECT);
-    ck_assert_int_eq(store_stage.commands[0].argc, row->kind == FX_FORCE ? 7 : 4);
+    ck_assert_int_eq(store_stage.commands[0].argc, row->kind == FX_FORCE ? 8 : 4);
     ck_assert_str_eq(store_stage.commands[0].argv[0], "EVALSHA");
     ck_assert_str_eq(store_stage.commands[0].argv[3], "pre:key");
     if (row->kind == FX_FORCE) {
-        ck_assert_str_eq(store_stage.commands[0].argv[4], "1");
+        ck_assert_str_eq(store_stage.commands[0].argv[4], "rlockd:history");
         ck_assert_str_eq(store_stage.commands[0].argv[5], "1");
+        ck_assert_str_eq(store_stage.commands[0].argv[6], "1");
     }
     const struct ev_queried *queried = &store_stage.seen[0].event.queried;
     ck_assert_int_eq(store_stage.seen[0].event.kind, EV_QUERIED);

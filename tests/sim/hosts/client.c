@@ -743,26 +743,13 @@ void client_stall_all(struct host *host, int64_t until_us)
     }
 }
 
-/* Of its own lock a client is not told that it has to end, as it knows. */
-static bool client_has_to_do_with(const struct client *client, int key)
-{
-    for (int i = 0; i < CLIENT_SLOTS; i++) {
-        const struct slot *slot = &client->slots[i];
-        int n_keys = client->is_named ? slot->named.n_keys : 1;
-        if (slot->key <= key && key < slot->key + n_keys && slot->state != SLOT_IDLE) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void client_force(struct client *client, int key)
 {
     bool is_gentle = client->world->plan.is_gentle;
     if (client->is_named && client->is_away) {
         return;
     }
-    if (client->session_id != 0 && !(is_gentle && client_has_to_do_with(client, key))) {
+    if (client->session_id != 0) {
         client_send(client, &(struct event){
                                 .kind = EV_FORCE,
                                 .force = {.from = client_request(client, key), .now = !is_gentle}});

@@ -11,7 +11,9 @@
 #include <string.h>
 
 enum { ARG_KEY = 3 };
-enum { ITEM_IS_DELETED = 3 }; /* in the reply of lua/inspect.lua */
+/* In the reply of lua/inspect.lua. */
+enum { ITEM_TYPE = 0, ITEM_REMAINING_MS = 1, ITEM_DONE = 3 };
+enum { DONE_NOTHING, DONE_DELETED };
 
 /* A call that only inspects the key has no arguments but a mark. */
 static bool call_is_force(const struct sim_call *call)
@@ -22,8 +24,20 @@ static bool call_is_force(const struct sim_call *call)
 static void oracle_note_force(struct oracle *oracle, const struct sim_call *call, int key)
 {
     oracle_except(oracle, key, EXCEPTION_FORCED);
-    if (call->reply.kind == RESP_LIST && call->reply.items[ITEM_IS_DELETED].integer == 1) {
-        oracle->deleted_until_us[key] = oracle->world->now_us + oracle_bound_us(oracle);
+    if (call->reply.kind != RESP_LIST || call->reply.items[ITEM_DONE].integer == DONE_NOTHING) {
+        return;
+    }
+    /* No client sets any_type. The instances of daemons follow the type, if the key names any. */
+    if (strchr(call->reply.items[ITEM_TYPE].text, ' ') == NULL) {
+        world_judge(oracle->world, "force: %s was another program's key", client_key_name(key));
+    }
+    if (call->reply.items[ITEM_DONE].integer == DONE_DELETED) {
+        int64_t for_us = oracle_bound_us(oracle);
+        if (oracle->world->plan.is_gentle) { /* it was a rest, which can outlast every lease */
+            for_us += call->reply.items[ITEM_REMAINING_MS].integer * 1000;
+        }
+        oracle->deleted_until_us[key] =
+            oracle_later(oracle->deleted_until_us[key], oracle->world->now_us + for_us);
         oracle->ends[key].at_ms = 0; /* if a recovery restores the key, it shortens nothing */
     }
 }

@@ -106,6 +106,10 @@ static enum exception oracle_key_exception(const struct oracle *oracle, int key,
     }
     for (enum exception exception = EXCEPTION_NONE; exception < N_EXCEPTIONS; exception++) {
         const struct exception_period *period = &oracle->periods[key][exception];
+        /* Without `now`, a force_unlock ends only rests. Holders keep the key until they stop. */
+        if (exception == EXCEPTION_FORCED && oracle->world->plan.is_gentle) {
+            continue;
+        }
         bool spares_successors = exception == EXCEPTION_FORCED || exception == EXCEPTION_CLOCK_STEP;
         if (oracle->world->now_us < period->until_us &&
             (!spares_successors || acquired_at_us <= period->began_at_us)) {

@@ -37,7 +37,7 @@ enum exception {
     EXCEPTION_NO_SESSION,
 
     /* These apply to the leases of a key that existed at the time. */
-    EXCEPTION_FORCED,     /* force_unlock */
+    EXCEPTION_FORCED,     /* force_unlock; without `now`, it excuses no second holder */
     EXCEPTION_CLOCK_STEP, /* Redis's clock stepped forward */
 
     /* These apply to all leases of a key. */

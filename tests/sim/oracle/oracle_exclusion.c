@@ -74,11 +74,6 @@ static enum exception oracle_overlap_exception(const struct oracle *oracle,
         later->acquired_at_us < surplus->seen_at_us) {
         exception = surplus->exception;
     }
-    /* A gentle force_unlock lets the holder end first, unless no daemon listened to tell it. */
-    if (exception == EXCEPTION_FORCED && oracle->world->plan.is_gentle &&
-        oracle->world->now_us >= oracle->deleted_until_us[later->key]) {
-        return EXCEPTION_NONE;
-    }
     return exception;
 }
 

@@ -191,7 +191,8 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     bool by_other = reason == ENDING_TAKEN || reason == ENDING_DELETED || reason == ENDING_FORCED;
     enum exception exception = oracle_tenure_exception(oracle, tenure);
     /* The notice of a force_unlock can arrive after a lease has acquired the key once more. */
-    if (reason == ENDING_FORCED && oracle->periods[tenure->key][EXCEPTION_FORCED].until_us != 0) {
+    bool was_forced = oracle->periods[tenure->key][EXCEPTION_FORCED].until_us != 0;
+    if (reason == ENDING_FORCED && was_forced && exception == EXCEPTION_NONE) {
         exception = EXCEPTION_FORCED;
     }
     if (by_other) {
@@ -236,7 +237,10 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
         oracle_note_revoked(oracle, tenure);
     }
     oracle_note_ending(oracle, tenure, reason);
-    tenure->exception = exception; /* a client that stalls believes on */
+    /* A client that stalls believes on. */
+    if (exception != EXCEPTION_FORCED || !plan->is_gentle) {
+        tenure->exception = exception;
+    }
     tenure->is_lost = true;
     tenure->may_unlock = reason == ENDING_SHUTDOWN;
     oracle_sweep(oracle);

@@ -34,20 +34,36 @@ static void oracle_judge_order(struct oracle *oracle, const struct ask *granted)
     }
 }
 
-/* The entry of the key in Redis, if it is of that daemon. */
-const struct model_entry *oracle_has_in_redis(const struct oracle *oracle, const struct host *host,
-                                              int key)
+#define REVOKED "rlockd:resting " /* the mark of a force_unlock, see lua/parts/value.lua */
+
+static const struct model_entry *oracle_find_entry(const struct oracle *oracle,
+                                                   const struct host *host, int key)
 {
     const struct sim_server *server = oracle->world->server;
     const char *name = client_key_name(key);
     struct redis_model *model = sim_server_model_of(server, host->idx);
     redis_model_set_clock(model, sim_server_wall_us(server));
-    const struct model_entry *entry = redis_model_find(model, name, strlen(name));
+    return redis_model_find(model, name, strlen(name));
+}
+
+static bool entry_is_revoked(const struct model_entry *entry)
+{
+    return entry != NULL && strncmp(entry->value, REVOKED, strlen(REVOKED)) == 0;
+}
+
+/* The entry, if it has a lease of that daemon. That lease can be revoked. */
+static const struct model_entry *entry_of_host(const struct model_entry *entry,
+                                               const struct host *host)
+{
     const char *instance = entry != NULL ? strstr(entry->value, host->instance_name) : NULL;
-    if (instance == NULL || strncmp(entry->value, "rlockd:", strlen("rlockd:")) != 0) {
-        return instance != NULL ? entry : NULL;
+    if (instance == NULL) {
+        return NULL;
     }
-    if (strstr(entry->value, "resting") != NULL) {
+    const char *text = entry->value + (entry_is_revoked(entry) ? strlen(REVOKED) : 0);
+    if (strncmp(text, "rlockd:", strlen("rlockd:")) != 0) {
+        return entry;
+    }
+    if (strstr(text, "resting") != NULL) {
         return NULL;
     }
     /* "rlockd:limit VALUE PERMITS END_MS SENT_MS, VALUE ..."; what it has given up may be there for
@@ -68,6 +84,14 @@ const struct model_entry *oracle_has_in_redis(const struct oracle *oracle, const
     return &alone;
 }
 
+/* The entry of the key in Redis, if it is of that daemon and not revoked. */
+const struct model_entry *oracle_has_in_redis(const struct oracle *oracle, const struct host *host,
+                                              int key)
+{
+    const struct model_entry *entry = oracle_find_entry(oracle, host, key);
+    return entry_is_revoked(entry) ? NULL : entry_of_host(entry, host);
+}
+
 void oracle_judge_promise(struct oracle *oracle, const struct host *host, int key, int64_t until_ms)
 {
     const struct sim_server *server = oracle->world->server;
@@ -75,7 +99,7 @@ void oracle_judge_promise(struct oracle *oracle, const struct host *host, int ke
         oracle_lease_exception(oracle, oracle->current[host->idx], key) != EXCEPTION_NONE) {
         return;
     }
-    const struct model_entry *entry = oracle_has_in_redis(oracle, host, key);
+    const struct model_entry *entry = entry_of_host(oracle_find_entry(oracle, host, key), host);
     if (entry == NULL) {
         world_judge(oracle->world, "expiry: host %d promises %s, which it has not got in Redis",
                     host->idx, client_key_name(key));

@@ -44,7 +44,7 @@ local function can_linger(value)
     return string.sub(value, UUID_VERSION_AT, UUID_VERSION_AT) == '8'
 end
 
--- Each value of a daemon has one of these two marks (daemon/redis/lease_values.h).
+-- A stored value can have neither mark, and then does not show whether its lease lingers.
 local function never_lingers(value)
     return string.sub(value, UUID_VARIANT_AT, UUID_VARIANT_AT) == 'c'
 end

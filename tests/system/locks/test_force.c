@@ -42,7 +42,6 @@ static const char *const foreign_texts[] = {
     "104233",
     "",
     "5f0c1d2e3a4b5c6d7e8f9a0b1c2d3e4f", /* the lock of redis-py */
-    APP_UUID "/" APP_UUID,
     APP_UUID "/" APP_UUID "/avatar.png",
     LEASE " was the last holder",
     "rlockd:",
@@ -81,6 +80,15 @@ START_TEST(test_a_foreign_string_needs_any_type)
         client_call(host->client, "force_unlock", "{'key':'k','any_type':true}");
         expect_text(key, NULL);
     }
+}
+END_TEST
+
+/* With an expiry, this text would be a lease of the oldest stored format. */
+START_TEST(test_two_uuids_without_an_expiry_are_foreign)
+{
+    freeReplyObject(redisCommand(fleet.probe, "SET k " APP_UUID "/" APP_UUID));
+    expect_force_fails(fleet_add_host(""), ",'now':true", 2, "not_held");
+    expect_text("k", APP_UUID "/" APP_UUID);
 }
 END_TEST
 
@@ -260,6 +268,7 @@ Suite *test_force_suite(void)
     Suite *suite = suite_create("system: force");
     TCase *tcase = fleet_case(suite, "keys of other programs", fleet_open);
     tcase_add_loop_test(tcase, test_a_foreign_string_needs_any_type, 0, 2);
+    tcase_add_test(tcase, test_two_uuids_without_an_expiry_are_foreign);
 
     tcase = fleet_case(suite, "holders that might work", open_hosts);
     tcase_add_loop_test(tcase, test_the_key_of_a_failed_daemon_waits_for_its_expiry, 0,

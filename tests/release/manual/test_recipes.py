@@ -117,9 +117,9 @@ class TestCommands(Stage):
         self.provide("script", example("self-locking") + "\nsh -c 'echo $PPID; cat'; true")
         script = self.one.start("./script")
         os.kill(int(script.stdout.readline()), signal.SIGTERM)
-        self.assertEqual(script.wait(), 128 + signal.SIGTERM)
+        self.assertIn("of the cancelled job", script.stdout.readline())
         self.two.run("rlock run -n sync true", status=1)
-        script.stdin.close()
+        self.finish(script, 128 + signal.SIGTERM)
         self.two.await_free("sync")
 
     def provide_self_locking_script(self, body, options=""):

@@ -69,7 +69,7 @@ class CommandTest(unittest.TestCase):
         self.keep_lock_as_command()
 
     def test_server(self) -> None:
-        line = "VERSION=1; " + example("deploy-server")
+        line = example("deploy-server")
         for host in FIRST_HOST, OTHER_HOST:
             home = self.new_home(host)
             home.write_script("deploy", START)
@@ -111,12 +111,13 @@ class CommandTest(unittest.TestCase):
         self.assertEqual(self.rival.run("rlock run -n backup true"), 0)
 
     def interrupt_job(self, interrupt: Callable[[subprocess.Popen], None], status: int) -> None:
-        """The job has one process in its process group, and one that has left as agents do."""
+        """The job has one process in its process group, and one that has left as agents do. With
+        -k, a cancellation ends that process, too."""
         home = self.new_home(FIRST_HOST)
         home.write_script("work", "echo $$ >>pids", "exec sleep 600")
         home.write_script("backup", START, "setsid --fork work", "work")
         pids = home.path / "pids"
-        job = home.start("rlock run job -- backup")
+        job = home.start("rlock run -k 1s job -- backup")
         wait_until(lambda: pids.exists() and pids.read_text().count("\n") == 2)
         interrupt(job)
         self.assertEqual(job.wait(LONG), status)

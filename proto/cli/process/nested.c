@@ -194,10 +194,10 @@ int nested_refuse(const struct args *args, const char *key, const struct nested_
         char wanted[NESTED_KIND_CAP];
         char held[NESTED_KIND_CAP];
         text_warn("cannot acquire \"%s\": this command needs %s, but already runs under %s on that "
-                  "key and would wait for itself; make the outer lock exclusive, or run the "
-                  "command outside it",
+                  "key and would wait for itself; run the command outside that lock%s",
                   key, nested_name_kind(args->is_shared, args->limit, args->permits, wanted),
-                  nested_name_kind(outer->is_shared, outer->limit, outer->permits, held));
+                  nested_name_kind(outer->is_shared, outer->limit, outer->permits, held),
+                  args->is_nested ? ", or make that lock exclusive" : "");
         return EX_USAGE;
     }
     const char *remedy = "";

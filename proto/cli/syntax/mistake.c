@@ -435,7 +435,7 @@ void mistake_missing_operand(const struct mistake_line *line, const struct synta
     }
     if (follows_key && operand->kind == SYNTAX_OPERAND_SECRET) {
         text_warn("\"rlock take\" printed the token; without it, an administrator can use "
-                  "\"rlock force-unlock\"");
+                  "\"rlock force-unlock --now\"");
     }
     mistake_refer_to_help(command);
 }

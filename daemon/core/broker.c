@@ -204,7 +204,7 @@ static struct key *broker_key_of(const struct broker *broker, const struct event
     switch (event->kind) {
     case EV_OUTCOME:
     case EV_REVOKED:
-        lease = id_map_find(&broker->leases, event->kind == EV_REVOKED ? event->revoked_lease_id
+        lease = id_map_find(&broker->leases, event->kind == EV_REVOKED ? event->revoked.lease_id
                                                                        : event->outcome.lease_id);
         return lease != NULL ? lease->key : NULL;
     case EV_OFFERED:
@@ -266,7 +266,7 @@ static void broker_on_other_host(struct broker *broker, const struct event *even
     } else if (event->kind == EV_HOSTS) {
         recovery_ask_all(broker);
     } else if (event->kind == EV_REVOKED) {
-        redis_events_revoked(broker, event->revoked_lease_id);
+        redis_events_revoked(broker, &event->revoked);
     } else if (event->kind == EV_INQUIRY) {
         inquiry_take(broker, &event->hint);
     } else if (event->kind == EV_RESPONSE) {

@@ -199,7 +199,8 @@ void trace_event(struct buf *out, const struct event *event)
         buf_printf(out, " %s", trace_hints[event->kind]);
         break;
     case EV_REVOKED:
-        buf_printf(out, "lease %" PRIu64 " was taken away", event->revoked_lease_id);
+        buf_printf(out, "lease %" PRIu64 " was %s", event->revoked.lease_id,
+                   event->revoked.is_deleted ? "deleted" : "taken away");
         break;
     case EV_HOSTS:
     case EV_ROUTED:

@@ -759,6 +759,7 @@ START_TEST(test_taken_away)
     DO("SET %s " FORCED " PX 9000", KEY);
     freeReplyObject(run("EVAL %s 1 %s 1 1", scripts[SCRIPT_INSPECT].text, KEY));
     expect_heard(B_INSTANCE, "revoke " FORCED_UUID " " KEY);
+    expect_heard(B_INSTANCE, "deleted " FORCED_UUID " " KEY);
     expect_holder(NULL);
 }
 END_TEST

@@ -175,17 +175,18 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
     }
 }
 
-/* The message does not say whether the key was marked or deleted, so a renewal finds that out. A
- * deleted lease must end, or a recovery would restore it in the place of its successor. */
-void redis_events_revoked(struct broker *broker, uint64_t lease_id)
+/* A deleted lease must end, or a recovery would restore it in the place of its successor. */
+void redis_events_revoked(struct broker *broker, const struct ev_revoked *revoked)
 {
-    struct lease *lease = id_map_find(&broker->leases, lease_id);
+    struct lease *lease = id_map_find(&broker->leases, revoked->lease_id);
     if (lease == NULL) {
         return;
     }
     grant_revoke_all(broker, lease);
     if (lease->state == LEASE_HELD) {
-        lease->must_tell_redis = true;
+        lease->must_tell_redis = true; /* a renewal finds out whether the key is still there */
+    } else if (lease->state == LEASE_RELEASING && revoked->is_deleted) {
+        lease->release->believed_until_ms = RELEASE_AT_ONCE;
     }
 }
 

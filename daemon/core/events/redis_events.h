@@ -9,7 +9,7 @@
 #include "daemon/core/state/state.h"
 
 void redis_events_command(struct broker *broker, const struct ev_outcome *outcome);
-void redis_events_revoked(struct broker *broker, uint64_t lease_id);
+void redis_events_revoked(struct broker *broker, const struct ev_revoked *revoked);
 void redis_events_query(struct broker *broker, const struct ev_queried *queried);
 void redis_events_link(struct broker *broker, const struct ev_link *link);
 void redis_events_routed(struct broker *broker);

@@ -436,7 +436,7 @@ static void world_hear(struct world *world, const struct ev_request *from, uint8
 {
     struct ev_hint hint = {.key = from->key, .key_len = from->key_len};
     if (how >= 245) {
-        world_step(world, (struct event){.kind = EV_REVOKED, .revoked_lease_id = how - 244});
+        world_step(world, (struct event){.kind = EV_REVOKED, .revoked.lease_id = how - 244});
     } else if (how >= 240) {
         world_step(world, (struct event){.kind = EV_HEARING});
     } else if (how >= 238) {

@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/fixtures/fleet.h"
+#include "tests/lib/real/command.h"
 
 #include <hiredis/hiredis.h>
 #include <signal.h>
@@ -83,12 +84,22 @@ START_TEST(test_a_foreign_string_needs_any_type)
 }
 END_TEST
 
-/* With an expiry, this text would be a lease of the oldest stored format. */
-START_TEST(test_two_uuids_without_an_expiry_are_foreign)
+/* With an expiry, this text looks like a lease of the oldest stored format. */
+START_TEST(test_two_uuids_need_any_type)
 {
-    freeReplyObject(redisCommand(fleet.probe, "SET k " APP_UUID "/" APP_UUID));
-    expect_force_fails(fleet_add_host(""), ",'now':true", 2, "not_held");
+    struct host *host = fleet_add_host("");
+    probe_do(fleet.probe, "SET k " APP_UUID "/" APP_UUID);
+    if (_i == 1) {
+        probe_do(fleet.probe, "PEXPIRE k 600000");
+    }
+    expect_force_fails(host, "", 2, "not_held");
+    expect_force_fails(host, ",'now':true", 2, "not_held");
+    char *said = rlock_says(1, "--socket", host->rlockd->socket_path, "force-unlock", "k", NULL);
+    ck_assert_ptr_nonnull(strstr(said, "--any-type"));
+    free(said);
     expect_text("k", APP_UUID "/" APP_UUID);
+    client_call(host->client, "force_unlock", "{'key':'k','any_type':true}");
+    expect_text("k", NULL);
 }
 END_TEST
 
@@ -206,6 +217,27 @@ START_TEST(test_a_deleted_lease_makes_way_for_good)
 }
 END_TEST
 
+/* After its restart, the daemon only waits for the revoked lease to end. It restores last. */
+START_TEST(test_a_deleted_lease_of_a_restarted_daemon_is_not_restored)
+{
+    client_call(home->client, "lock", "{'key':'k','detached':true,'max_hold_ms':%d}", HOUR_MS);
+    (void)force(other);
+    fleet_pass_ms(PROMPTLY_MS);
+    host_stop(home, SIGTERM);
+    host_start(home);
+    host_await_open(home, FLEET_STALL_MS);
+    client_call(other->client, "force_unlock", "{'key':'k','now':true}");
+    (void)host_lock_within(other, "k", PROMPTLY_MS);
+    fleet_pass_ms(PROMPTLY_MS);
+    host_freeze(home);
+    probe_do(fleet.probe, "FLUSHALL");
+    AWAIT(probe_has(fleet.probe, "k"));
+    host_thaw(home);
+    host_await_open(other, FLEET_STALL_MS);
+    client_call(other->client, "refresh", "{'key':'k'}");
+}
+END_TEST
+
 /* The first call comes before any daemon has noticed the loss. */
 START_TEST(test_force_is_unavailable_until_the_holder_is_restored)
 {
@@ -268,7 +300,7 @@ Suite *test_force_suite(void)
     Suite *suite = suite_create("system: force");
     TCase *tcase = fleet_case(suite, "keys of other programs", fleet_open);
     tcase_add_loop_test(tcase, test_a_foreign_string_needs_any_type, 0, 2);
-    tcase_add_test(tcase, test_two_uuids_without_an_expiry_are_foreign);
+    tcase_add_loop_test(tcase, test_two_uuids_need_any_type, 0, 2);
 
     tcase = fleet_case(suite, "holders that might work", open_hosts);
     tcase_add_loop_test(tcase, test_the_key_of_a_failed_daemon_waits_for_its_expiry, 0,
@@ -279,6 +311,7 @@ Suite *test_force_suite(void)
     tcase_add_loop_test(tcase, test_a_revoked_holder_keeps_the_key_through_a_data_loss, 0,
                         2 * N_LOCKS);
     tcase_add_loop_test(tcase, test_a_deleted_lease_makes_way_for_good, 0, 2);
+    tcase_add_test(tcase, test_a_deleted_lease_of_a_restarted_daemon_is_not_restored);
     tcase_add_loop_test(tcase, test_force_is_unavailable_until_the_holder_is_restored, 0, 3);
     tcase_add_test(tcase, test_a_session_that_forces_its_own_lock_keeps_the_key);
     tcase_add_loop_test(tcase, test_a_detached_lock_waits_for_its_unlock_or_its_expiry, 0, 2);

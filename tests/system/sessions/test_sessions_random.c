@@ -154,10 +154,16 @@ START_TEST(test_nothing_is_left)
 }
 END_TEST
 
+/* A detached lock that was forced open lasts until its lease expires, which the test waits for. */
+static void random_open(void)
+{
+    scene_open("[lease]\nttl = 10s\n");
+}
+
 Suite *test_sessions_random_suite(void)
 {
     Suite *suite = suite_create("sessions_random");
-    TCase *tcase = scene_case(suite, "sessions_random", scene_open_default);
+    TCase *tcase = scene_case(suite, "sessions_random", random_open);
     tcase_add_loop_test(tcase, test_nothing_is_left, 0, 8);
     return suite;
 }

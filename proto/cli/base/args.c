@@ -13,7 +13,7 @@ enum { ARGS_CONNECT_WAIT_MS = 5000 }; /* without --connect-wait */
 
 bool args_tells_conflicts(const struct args *args)
 {
-    return args->is_verbose || (!args->is_quiet && args->conflict_status != 0);
+    return args->is_verbose || (!args->is_quiet && !args->expects_conflict);
 }
 
 bool args_is_detached(const struct args *args)

@@ -34,6 +34,7 @@ struct cancellation cancellation_begin(const struct args *args, const struct chi
     sigemptyset(&cancellation.received);
     sigemptyset(&cancellation.forwarded);
     sigemptyset(&cancellation.broadcast);
+    sigemptyset(&cancellation.since_end);
     return cancellation;
 }
 
@@ -47,6 +48,9 @@ void cancellation_note(struct cancellation *cancellation, int signo, enum cancel
         break;
     case CANCELLATION_BROADCAST:
         sigaddset(&cancellation->broadcast, signo);
+        if (cancellation->child->has_ended) {
+            sigaddset(&cancellation->since_end, signo);
+        }
         break;
     case CANCELLATION_TO_LEFTOVERS:
         cancellation->leftovers_signo = signo;
@@ -92,11 +96,28 @@ static int cancellation_find_received(const struct cancellation *cancellation)
     return 0;
 }
 
-int cancellation_find_signal(const struct cancellation *cancellation)
+/* The signal after which the remaining processes are steps; 0: none. */
+static int cancellation_find_cause(const struct cancellation *cancellation)
 {
     int signo = child_exit_status(cancellation->child) - 128;
     /* This also covers a signal that was sent past rlock, as to the command's process group. */
     return signals_is_stop(signo) ? signo : cancellation_find_received(cancellation);
+}
+
+int cancellation_find_signal(const struct cancellation *cancellation)
+{
+    int cause = cancellation_find_cause(cancellation);
+    if (cause != 0) {
+        return cause;
+    }
+    /* A closed terminal's HUP, for example, kills the work of a script that has exited with 0. */
+    for (int signo = 1; signo < NSIG; signo++) {
+        if (sigismember(&cancellation->since_end, signo) == 1 &&
+            sigismember(&cancellation->child->fatal_to_heirs, signo) == 1) {
+            return signo;
+        }
+    }
+    return 0;
 }
 
 /* --- the steps of a cancelled job ------------------------------------------------------------- */
@@ -109,7 +130,7 @@ static bool cancellation_is_presumed(const struct cancellation *cancellation)
 
 bool cancellation_awaits_steps(const struct cancellation *cancellation)
 {
-    if (cancellation_find_signal(cancellation) == 0) {
+    if (cancellation_find_cause(cancellation) == 0) {
         return false;
     }
     /* Without -o, the steps keep the lock anyway, so a mere status need not delay the caller. */
@@ -118,6 +139,11 @@ bool cancellation_awaits_steps(const struct cancellation *cancellation)
 
 void cancellation_forward(struct cancellation *cancellation, int signo)
 {
+    sigaddset(&cancellation->since_end, signo);
+    if (!signals_is_stop(signo)) {
+        child_forward(cancellation->child, signo);
+        return;
+    }
     bool is_copy = cancellation->began_at_ms != CLOCK_NEVER_MS &&
                    clock_now_ms() < cancellation->began_at_ms + CANCELLATION_COPY_MS;
     if (!is_copy) {
@@ -155,27 +181,34 @@ static enum descendants_reach cancellation_find_reach(const struct cancellation 
     return DESCENDANTS_REACH_GROUP;
 }
 
+/* Whether the user wants all work to end, and not only the command and its steps. */
+static bool cancellation_is_for_all(const struct cancellation *cancellation)
+{
+    return cancellation->leftovers_signo != 0 || cancellation_is_insistent(cancellation);
+}
+
 static struct descendants_steps cancellation_select_steps(const struct cancellation *cancellation)
 {
     int signo = cancellation->leftovers_signo;
     if (signo == 0) {
-        signo = cancellation_find_signal(cancellation);
+        signo = cancellation_find_cause(cancellation);
     }
     /* Without -o, a server keeps the lock, so a request to end all work includes the server. */
-    bool includes_servers =
-        !cancellation->args->lets_go &&
-        (cancellation->leftovers_signo != 0 || cancellation_is_insistent(cancellation));
+    bool includes_servers = !cancellation->args->lets_go && cancellation_is_for_all(cancellation);
     return (struct descendants_steps){.scope = child_scope(cancellation->child),
                                       .session = cancellation->session,
                                       .group = cancellation->child->pid,
                                       .signo = signo,
                                       .reach = cancellation_find_reach(cancellation, signo),
-                                      .includes_servers = includes_servers};
+                                      .includes_servers = includes_servers,
+                                      .includes_nohup = cancellation->args->awaits_session};
 }
 
 void cancellation_spare_servers(const struct cancellation *cancellation)
 {
-    if (cancellation->args->lets_go && cancellation_awaits_steps(cancellation)) {
+    const struct args *args = cancellation->args;
+    bool awaits_work = args->awaits_session && cancellation->child->has_ended;
+    if (awaits_work || (args->lets_go && cancellation_awaits_steps(cancellation))) {
         struct descendants_steps steps = cancellation_select_steps(cancellation);
         descendants_spare_servers(&steps);
     }
@@ -231,6 +264,8 @@ static void cancellation_terminate_unaware(const struct cancellation *cancellati
     steps->might_have_term =
         WIFEXITED(cancellation->child->status) && cancellation->leftovers_signo == 0 &&
         now_ms < cancellation_term_at_ms(cancellation, CANCELLATION_TRAP_DELAY_MS);
+    /* Work under nohup(1) keeps the lock, but is meant to outlive its script. */
+    steps->includes_nohup &= cancellation_is_for_all(cancellation);
     pid_t pid = descendants_terminate_unaware(steps, cancellation->args->end_signo);
     if (pid > 0 && !cancellation->args->is_quiet) {
         text_warn("terminating pid %d of the cancelled job, which has missed %s", (int)pid,
@@ -279,7 +314,8 @@ void cancellation_check_steps(struct cancellation *cancellation)
         cancellation_give_up(cancellation, pid);
         return;
     }
-    if (now_ms >= cancellation->ended_at_ms + CANCELLATION_QUIET_MS) {
+    if (now_ms >=
+        clock_later(cancellation->ended_at_ms, cancellation->began_at_ms) + CANCELLATION_QUIET_MS) {
         cancellation_report_wait(cancellation, pid);
     }
     cancellation_terminate_unaware(cancellation, &steps, now_ms);

@@ -9,7 +9,8 @@
  * and QUIT always cancel the job, HUP does so only if the command then fails, and any other signal
  * only if it kills the command. That includes the signals of systemd and --yield. rlock cannot
  * notice a signal that the command alone receives and handles, so the exit statuses 130, 131 and
- * 143 count as a cancellation, too, although rlock then signals no process.
+ * 143 count as a cancellation, too, although rlock then signals no process. Once the command has
+ * ended, any forwarded signal that kills one of its background processes makes the job fail.
  *
  * A shell dies of a signal at once, while its steps still clean up. So the steps take the command's
  * place: rlock keeps the lock and waits until they have ended. descendants.h distinguishes steps
@@ -45,6 +46,7 @@ struct cancellation {
     pid_t session;     /* in which the command was started */
     sigset_t received; /* the signals of all routes */
     sigset_t forwarded, broadcast;
+    sigset_t since_end;    /* the signals that have reached the job after the command's end */
     int64_t began_at_ms;   /* when rlock first noticed the cancellation */
     int64_t ended_at_ms;   /* when the command ended */
     int64_t checked_at_ms; /* the last call of cancellation_check_steps(); 0 before the first */
@@ -59,8 +61,9 @@ struct cancellation cancellation_begin(const struct args *args, const struct chi
 void cancellation_note(struct cancellation *cancellation, int signo, enum cancellation_route route);
 /* Call this when the command has ended, and all signals that it has received have been noted. */
 void cancellation_note_end(struct cancellation *cancellation);
-/* With -o: if the job has been cancelled, its servers cease to be a part of it. So they survive a
- * second signal, a killed rlock and a lost lock. Call this before signalling the job. */
+/* With -o or --once-per: if the job has been cancelled, or only its background work is left, its
+ * servers cease to be a part of it. So they survive a further signal, a killed rlock and a lost
+ * lock. Call this before signalling the job. */
 void cancellation_spare_servers(const struct cancellation *cancellation);
 /* The signal that has cancelled the job; 0: none. While the command runs, only INT, TERM and QUIT
  * count. */
@@ -70,7 +73,7 @@ int cancellation_find_signal(const struct cancellation *cancellation);
 
 /* Whether the job was cancelled, so that its steps keep the lock. */
 bool cancellation_awaits_steps(const struct cancellation *cancellation);
-/* Forwards INT, TERM or QUIT to the processes that the command has left behind. */
+/* Forwards a signal to the processes that the command has left behind. */
 void cancellation_forward(struct cancellation *cancellation, int signo);
 /* Whether the user wants the steps to be terminated, by a second signal or by -k. */
 bool cancellation_is_insistent(const struct cancellation *cancellation);

@@ -9,6 +9,10 @@
  * The parent ends with the command, or with the last step of a cancelled job (cancellation.h).
  * Processes that the command has left in the background go on, with the keeper and the lock. Agents
  * (agents.h) go on without the lock.
+ *
+ * With --once-per and without -o, the processes that stay in the command's session are background
+ * work: they keep the lock, and the parent waits for them. The others are servers, which go on
+ * without the lock.
  */
 
 #include "proto/cli/base/clock.h"
@@ -45,6 +49,8 @@ enum { RUN_RESTART_MS = 3000 };
 /* A background process can change its program without a signal to the keeper. So the keeper looks
  * at these processes again after a time that doubles up to this limit. */
 enum { RUN_LOOK_MS_MAX = 5000 };
+/* A shorter wait for background work is not reported: a server needs time to leave the session. */
+enum { RUN_QUIET_WORK_MS = 1000 };
 /* How long the keeper waits for RUN_PIPE_ALL_TYPED, which a stopped parent does not send. */
 enum { RUN_TYPED_MS_MAX = 2000 };
 
@@ -55,17 +61,20 @@ struct run {
     struct run_end end;
     struct max_hold max_hold;
     struct cancellation cancellation;
-    int64_t typed_by_ms;  /* the end of the wait for RUN_PIPE_ALL_TYPED; or CLOCK_NEVER_MS */
-    int64_t ended_at_ms;  /* when the command ended; or CLOCK_NEVER_MS */
-    bool has_leftovers;   /* the command has ended, but other processes of the job still run */
-    pid_t named_pid;      /* the one of them that the last look has reported; 0: none */
-    int64_t look_at_ms;   /* when to look at these processes again */
-    bool is_released;     /* the parent was told to end */
-    bool has_left_output; /* the keeper has closed all standard descriptors */
-    bool must_continue;   /* the command was stopped, and is to go on */
+    int64_t typed_by_ms;   /* the end of the wait for RUN_PIPE_ALL_TYPED; or CLOCK_NEVER_MS */
+    int64_t ended_at_ms;   /* when the command ended; or CLOCK_NEVER_MS */
+    bool has_leftovers;    /* the command has ended, but other processes of the job still run */
+    pid_t named_pid;       /* the one of them that the last look has reported; 0: none */
+    bool has_work;         /* some of them are background work */
+    bool has_awaited_work; /* the command has ended uncancelled, and has left background work */
+    bool has_named_work;   /* the wait for that work has been reported */
+    int64_t look_at_ms;    /* when to look at these processes again */
+    bool is_released;      /* the parent was told to end */
+    bool has_left_output;  /* the keeper has closed all standard descriptors */
+    bool must_continue;    /* the command was stopped, and is to go on */
 };
 
-/* --- a cancelled job -------------------------------------------------------------------------- */
+/* --- steps and background work ---------------------------------------------------------------- */
 
 /* No shell can continue a process that the command has left behind. When the keeper has left the
  * terminal's session, their groups are orphaned, as under flock(1): they get EIO from the terminal
@@ -77,6 +86,23 @@ static void run_leave_terminal(const struct run *run)
     }
 }
 
+/* Whether rlock waits for processes that the command has left behind. */
+static bool run_awaits_leftovers(const struct run *run)
+{
+    return run->cancellation.has_steps || run->has_work;
+}
+
+/* The job is healthy, so the report is not for cron, which would mail it after every run. */
+static void run_report_work(struct run *run)
+{
+    bool has_reader = run->holder.args->is_verbose || text_warns_to_terminal_or_journal();
+    if (has_reader && !run->has_named_work &&
+        clock_now_ms() >= run->ended_at_ms + RUN_QUIET_WORK_MS) {
+        leftover_warn(&run->holder, run->named_pid);
+        run->has_named_work = true;
+    }
+}
+
 /* For a command that has left processes behind. */
 static void run_check_steps(struct run *run)
 {
@@ -84,8 +110,12 @@ static void run_check_steps(struct run *run)
     if (run->ended_at_ms == CLOCK_NEVER_MS) {
         return; /* a typed key might be in flight */
     }
-    if (run->cancellation.has_steps) {
+    if (run_awaits_leftovers(run)) {
         run_leave_terminal(run);
+    }
+    if (run->has_work && !cancellation_awaits_steps(&run->cancellation)) {
+        run->has_awaited_work = true;
+        run_report_work(run);
     }
     if (cancellation_is_insistent(&run->cancellation)) {
         run->end.insisted_at_ms = clock_earlier(run->end.insisted_at_ms, clock_now_ms());
@@ -106,7 +136,12 @@ static void run_look_at_leftovers(struct run *run)
     int64_t pause_ms = clock_later(now_ms - run->ended_at_ms, RUN_LINGER_MS / 2);
     run->look_at_ms = now_ms + clock_earlier(pause_ms, RUN_LOOK_MS_MAX);
     run->has_leftovers = run->child.has_heirs && !descendants_are_spared(scope);
-    run->named_pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
+    if (run->has_leftovers && run->holder.args->awaits_session) {
+        run->named_pid = descendants_find_in_session(scope, run->cancellation.session);
+    } else {
+        run->named_pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
+    }
+    run->has_work = run->holder.args->awaits_session && run->named_pid > 0;
     if (run->named_pid > 0) {
         leftover_report(&run->holder, run->named_pid);
     }
@@ -184,8 +219,8 @@ static bool run_is_working(const struct run *run)
     if (!run->child.has_ended) {
         return true;
     }
-    return run->has_leftovers &&
-           (!run->holder.args->lets_go || cancellation_awaits_steps(&run->cancellation));
+    return run->has_leftovers && (!run->holder.args->lets_go || run->has_work ||
+                                  cancellation_awaits_steps(&run->cancellation));
 }
 
 static void run_forward(struct run *run, int signo)
@@ -200,10 +235,8 @@ static void run_forward(struct run *run, int signo)
     if (!run->child.has_ended) {
         child_forward(&run->child, signo);
         cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
-    } else if (signals_is_stop(signo)) {
-        cancellation_forward(&run->cancellation, signo);
     } else {
-        child_forward(&run->child, signo);
+        cancellation_forward(&run->cancellation, signo);
     }
 }
 
@@ -271,8 +304,8 @@ static int64_t run_release_parent_at_ms(const struct run *run)
     if (run->end.cause != RUN_END_NONE || run->end.insisted_at_ms != CLOCK_NEVER_MS) {
         return CLOCK_NEVER_MS;
     }
-    /* The end of rlock can make systemd or a container runtime kill the steps. */
-    if (run->cancellation.has_steps) {
+    /* The end of rlock can make systemd or a container runtime kill these processes. */
+    if (run_awaits_leftovers(run)) {
         return CLOCK_NEVER_MS;
     }
     /* The next daemon releases the lock if the parent ends before the keeper has reconnected. */
@@ -354,7 +387,7 @@ static bool run_is_over(const struct run *run)
         return run->child.has_ended;
     }
     if (run->end.cause == RUN_END_NONE) {
-        return holder->args->lets_go && !run->cancellation.has_steps;
+        return holder->args->lets_go && !run_awaits_leftovers(run);
     }
     return run_end_has_failed(&run->end) &&
            (holder->state == HOLDER_LOST || clock_now_ms() >= holder->valid_until_ms);
@@ -513,6 +546,10 @@ static int run_keep(struct run *run)
 {
     struct lock_holder *holder = &run->holder;
     int status = run_child(run);
+    /* The command's 0 says nothing about work that was cancelled after the command's end. */
+    if (status == EXIT_SUCCESS && run->has_awaited_work) {
+        status = run_recorded_status(run);
+    }
     run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
     if (run->child.has_ended) {
         rlock_set_exit_status(holder->lock, run_recorded_status(run));

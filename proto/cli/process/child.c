@@ -128,6 +128,7 @@ bool child_spawn(struct child *child, char **argv, const struct signals *signals
     pid_t pid = pipe->gate_fd >= 0 ? child_spawn_at_gate(argv, signals, pipe, errors[1])
                                    : child_spawn_at_once(argv, signals, errors[1]);
     *child = (struct child){.pid = pid, .error_fd = errors[0]};
+    sigemptyset(&child->fatal_to_heirs);
     close(errors[1]);
     return pid > 0;
 }
@@ -161,8 +162,11 @@ bool child_look(struct child *child)
     bool was_stopped = false;
     child->last_scope = child_scope(child); /* before the command is reaped */
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED)) > 0) {
-        if (pid != child->pid) {
-            continue; /* another descendant */
+        if (pid != child->pid) { /* another descendant */
+            if (child->has_ended && WIFSIGNALED(status)) {
+                sigaddset(&child->fatal_to_heirs, WTERMSIG(status));
+            }
+            continue;
         }
         child->is_stopped = was_stopped = WIFSTOPPED(status);
         if (child->is_stopped) {

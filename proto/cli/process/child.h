@@ -24,6 +24,7 @@ struct child {
     bool has_ended;
     int status;                        /* once it has ended, as from wait(2) */
     bool has_heirs;                    /* some of its descendants still run, in whatever group */
+    sigset_t fatal_to_heirs;           /* the signals that have killed descendants since its end */
     enum descendants_scope last_scope; /* once it has ended, the result of child_scope() */
     int error_fd;                      /* a pipe with the errno of a failed execvp() */
 };

@@ -204,7 +204,8 @@ static bool descendants_is_step(const struct relative *one, const struct descend
     if (steps->includes_servers || descendants_has_received(one->pid, steps)) {
         return true;
     }
-    return getsid(one->pid) == steps->session && !descendants_is_under_nohup(one->pid);
+    return getsid(one->pid) == steps->session &&
+           (steps->includes_nohup || !descendants_is_under_nohup(one->pid));
 }
 
 void descendants_spare_servers(const struct descendants_steps *steps)
@@ -264,6 +265,26 @@ bool descendants_are_spared(enum descendants_scope scope)
     }
     free(family.members);
     return are_spared;
+}
+
+pid_t descendants_find_in_session(enum descendants_scope scope, pid_t session)
+{
+    pid_t children[DESCENDANTS_CHILDREN_MAX];
+    struct family family = descendants_find(scope);
+    size_t n_children = proc_own_children(children, DESCENDANTS_CHILDREN_MAX);
+    pid_t pid = descendants_are_in_known_group() ? descendants_known_group : 0;
+    for (size_t i = 0; i < family.n && pid == 0; i++) {
+        if (!family.members[i].is_spared && getsid(family.members[i].pid) == session) {
+            pid = family.members[i].pid;
+        }
+    }
+    for (size_t i = 0; i < n_children && pid == 0; i++) { /* as in descendants_are_spared() */
+        if (!descendants_is_spared(&family, children[i]) && getsid(children[i]) == session) {
+            pid = children[i];
+        }
+    }
+    free(family.members);
+    return pid;
 }
 
 /* --- signalling ------------------------------------------------------------------------------- */

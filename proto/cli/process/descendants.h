@@ -39,6 +39,8 @@ void descendants_end_all(enum descendants_scope scope);
 
 /* The pid of a child; 0: none was found. */
 pid_t descendants_find_child(enum descendants_scope scope);
+/* The pid of a descendant in that session; 0: none was found. */
+pid_t descendants_find_in_session(enum descendants_scope scope, pid_t session);
 /* Whether there are descendants, and the scope leaves out all of them. */
 bool descendants_are_spared(enum descendants_scope scope);
 
@@ -57,6 +59,7 @@ struct descendants_steps {
     int signo;            /* the signal that has cancelled the job */
     enum descendants_reach reach;
     bool includes_servers; /* every descendant in the scope counts as a step */
+    bool includes_nohup;   /* a process under nohup(1) counts as a step if it is in the session */
     bool might_have_term;  /* the command might have sent TERM to members of its group */
 };
 

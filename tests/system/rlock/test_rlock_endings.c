@@ -9,6 +9,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/job.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -196,7 +197,7 @@ START_TEST(test_ending)
         if (schedule == STANDBY) {
             other = start_standby(WORK);
         } else {
-            job_expect_end(job_start_line(second, print_line(schedule, WORK)), 0, "");
+            job_expect_end(job_start_line(second, print_line(schedule, WORK)), 1, "");
         }
         ending->cause(run, ending->value);
     }
@@ -207,9 +208,47 @@ START_TEST(test_ending)
         AWAIT(!is_repeated || !probe_has(scene.probe, "job"));
         other = job_start_line(second, print_line(schedule, WORK));
     }
-    job_expect_end(other, 0, is_repeated ? "worked\n" : "");
+    job_expect_end(other, is_repeated ? 0 : 1, is_repeated ? "worked\n" : "");
     expect_record(is_repeated ? "ok" : ending->state, is_repeated ? "exit=0" : ending->result);
-    job_expect_end(job_start_line(first, print_line(schedule, WORK)), 0, "");
+    job_expect_end(job_start_line(first, print_line(schedule, WORK)), 1, "");
+}
+END_TEST
+
+/* --- the status of a skip --------------------------------------------------------------------- */
+
+#define SKIPS(options) "rlock run --once-per 1d " options " job true"
+
+static const struct {
+    const char *line;
+    int status;
+} skips[] = {
+    {SKIPS("") " && echo success", 1},
+    {SKIPS("-E 0"), 0},
+    {"SYSTEMD_EXEC_PID=$$ exec " SKIPS(""), 0},
+    {"SYSTEMD_EXEC_PID=$$ exec " SKIPS("-w 1m"), 0},
+    {"SYSTEMD_EXEC_PID=$$ exec " SKIPS("-q -E 3"), 3},
+    {"SYSTEMD_EXEC_PID=$$x exec " SKIPS(""), 1},
+    /* The service's main process is a script, which goes on after rlock. */
+    {"SYSTEMD_EXEC_PID=$$ " SKIPS("") " && echo success", 1},
+    /* Without --once-per, a held lock is a failure everywhere. */
+    {"SYSTEMD_EXEC_PID=$$ exec rlock run -q -n job true", 1},
+};
+
+START_TEST(test_skip_is_a_success_only_for_a_main_process)
+{
+    job_finish(job_start(first, "--once-per 1d", "job"), 3);
+    job_expect_end(job_start_line(second, skips[_i].line), skips[_i].status, "");
+}
+END_TEST
+
+START_TEST(test_skip_is_a_success_for_a_container)
+{
+    if (command_wait(job_start_line(second, "unshare -rpf true")) != 0) {
+        skip_for_lack_of("a user namespace");
+    }
+    job_finish(job_start(first, "--once-per 1d", "job"), 3);
+    job_expect_end(job_start_line(second, "unshare -rpf " SKIPS("")), 0, "");
+    job_expect_end(job_start_line(second, "unshare -rpf " SKIPS("-q -E 3")), 3, "");
 }
 END_TEST
 
@@ -303,7 +342,7 @@ static const struct {
     int signo;
 } servers[] = {
     {"exec rlock run --once-per 1d --on-success job " SERVER("setsid"), SIGTERM},
-    {"exec rlock run --once-per 1d --on-success job " SERVER("nohup"), SIGHUP},
+    {"exec rlock run --once-per 1d --on-success -o job " SERVER("nohup"), SIGHUP},
 };
 
 START_TEST(test_server_of_a_cancelled_job_is_left_alone)
@@ -322,7 +361,7 @@ END_TEST
 START_TEST(test_exit_status_alone_does_not_terminate_a_server)
 {
     struct command *run = job_start_line(
-        first, "mkfifo up; exec rlock run -q --once-per 1d -k 0.1 job "
+        first, "mkfifo up; exec rlock run -q --once-per 1d -o -k 0.1 job "
                "-c 'exec 3<&0; nohup sh -c \"echo >up; exec cat\" <&3 & cat up; exit 143'");
     command_expect(run, "\n");
     AWAIT(scene_stat("unlocks") == 1);
@@ -439,7 +478,7 @@ START_TEST(test_failed_start_explains_no_skip)
     struct client *holder = scene_client();
     fail_to_start(first);
     (void)client_lock(holder, "job");
-    job_expect_end(job_start_line(second, RUN "echo worked"), 0, "*, although it is due: *");
+    job_expect_end(job_start_line(second, RUN "echo worked"), 1, "*, although it is due: *");
 }
 END_TEST
 
@@ -476,6 +515,8 @@ Suite *test_rlock_endings_suite(void)
 
     tcase = tcase_create("particulars");
     tcase_add_checked_fixture(tcase, endings_open, endings_close);
+    tcase_add_loop_test(tcase, test_skip_is_a_success_only_for_a_main_process, 0, COUNT(skips));
+    tcase_add_test(tcase, test_skip_is_a_success_for_a_container);
     tcase_add_test(tcase, test_ctrl_c_is_no_success);
     tcase_add_test(tcase, test_yielding_is_no_success);
     tcase_add_test(tcase, test_cancelled_background_work_is_no_success);

@@ -50,8 +50,9 @@ const char *job_state(const struct rlockd *host, const char *key)
     if (status == EX_UNAVAILABLE) {
         return "unavailable";
     }
-    bool is_healthy =
-        strcmp(state, "new") == 0 || strcmp(state, "running") == 0 || strcmp(state, "ok") == 0;
+    bool is_healthy = strcmp(state, "new") == 0 || strcmp(state, "running") == 0 ||
+                      strcmp(state, "ok") == 0 || strcmp(state, "paused") == 0 ||
+                      strcmp(state, "running,paused") == 0;
     ck_assert_msg(status == (is_healthy ? 0 : 1), "status %d for the state %s", status, state);
     return state;
 }

@@ -112,7 +112,6 @@ static void expect_said(char *said, const char *part)
 
 START_TEST(test_another_host_sees_each_result)
 {
-    expect_table(0, "");
     struct command *backup = job_start(web1, "--once-per 1d --overdue 26h", "backup");
     job_await_state(web2, "backup", "running");
     pass_s(12);
@@ -263,6 +262,121 @@ START_TEST(test_only_the_first_key_names_the_job)
                            "n", "true", NULL),
                 "--overdue has no effect, because an outer rlock holds \"n\"");
     ck_assert_str_eq(job_state(web2, "n"), "none");
+}
+END_TEST
+
+/* --- the alert -------------------------------------------------------------------------------- */
+
+/* Redis and all hosts might have lost the records. */
+START_TEST(test_an_empty_list_is_a_problem)
+{
+    expect_said(rlock_says(1, "jobs", NULL), "no job has a record");
+    expect_said(rlock_says(1, "jobs", "--json", NULL), "{\"jobs\":[]}");
+    expect_said(rlock_says(1, "jobs", "--quiet", NULL), "no job has a record");
+}
+END_TEST
+
+static void await_sharing_daemons(int64_t n)
+{
+    scene_follow_waits();
+    AWAIT(scene_stat("sharing_daemons") == n);
+}
+
+static void expect_line(const char *line, int status, const char *pattern)
+{
+    job_expect_end(job_start_line(web2, line), status, pattern);
+}
+
+START_TEST(test_quiet_prints_only_problems)
+{
+    ck_assert_int_eq(job_run(web1, "backup", "true"), 0);
+    struct command *job = job_start(web1, "--overdue 1h", "report");
+    await_sharing_daemons(2);
+    expect_line("rlock jobs --quiet", 0, "");
+    job_finish(job, 3);
+    job_await_state(web2, "report", "failed");
+    expect_line("rlock jobs -q", 1, "JOB *SUCCESS\nreport  failed * never\n");
+    expect_line("rlock jobs -q backup", 0, "");
+    expect_line("rlock jobs -q other", 1, "*has no record*");
+    expect_line("rlock jobs -q --socket missing", 69, "rlock: *");
+    redis_server_kill(scene.redis);
+    expect_line("rlock jobs -q backup", 69, "*Redis is unavailable*");
+}
+END_TEST
+
+START_TEST(test_quiet_reports_a_host_that_is_alone)
+{
+    ck_assert_int_eq(job_run(web2, "backup", "true"), 0);
+    await_sharing_daemons(2);
+    rlockd_configure(web1, redis_server_socket(scene.redis),
+                     REDIS_PATIENT "[lease]\nprefix = other:\n");
+    rlockd_signal(web1, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(web1), 0);
+    spawn_host(web1, "web1");
+    await_sharing_daemons(1);
+    expect_line("rlock jobs --quiet", 1, "rlock: no other host *rlock doctor*\n");
+    expect_line("rlock jobs", 0, "*");
+}
+END_TEST
+
+/* --- pauses ----------------------------------------------------------------------------------- */
+
+#define DAILY "rlock run -q --once-per 1d k echo worked"
+
+START_TEST(test_a_paused_job_is_healthy_and_starts_nowhere)
+{
+    ck_assert_int_eq(job_run(web1, "k", "true"), 0);
+    await_sharing_daemons(2);
+    for (int i = 0; i < 2; i++) {
+        expect_line("rlock jobs --pause k", 0, "k: paused *resume\n");
+    }
+    job_expect_end(job_start_line(web1, "rlock jobs"), 0, "JOB *\nk    paused  *");
+    expect_line("rlock jobs --quiet", 0, "");
+    job_expect_end(job_start_line(web1, DAILY " 2>&-"), 1, "");
+    for (int i = 0; i < 2; i++) {
+        expect_line("rlock jobs --resume k", 0, "k: not paused*\n");
+    }
+    ck_assert_str_eq(job_state(web1, "k"), "ok");
+    job_expect_end(job_start_line(web1, DAILY), 0, "worked\n");
+}
+END_TEST
+
+START_TEST(test_a_pause_hides_no_run_and_no_failure)
+{
+    struct command *job = job_start(web1, "--overdue 1h", "k");
+    scene_follow_waits();
+    job_await_state(web2, "k", "running");
+    expect_line("rlock jobs --pause k", 0, "k: paused *still in progress\n");
+    expect_line("rlock jobs", 0, "JOB *\nk    running,paused  *");
+    job_finish(job, 3);
+    job_await_state(web2, "k", "failed,paused");
+}
+END_TEST
+
+/* A typo must not look like a pause. */
+START_TEST(test_a_pause_needs_a_record)
+{
+    scene_follow_waits();
+    expect_line("rlock jobs --pause k", 1, "rlock: \"k\" has no record*");
+    expect_line("rlock jobs --resume k", 1, "rlock: \"k\" has no record*");
+    expect_line(DAILY, 0, "worked\n");
+}
+END_TEST
+
+START_TEST(test_wrong_combinations_of_options)
+{
+    static const char *const options[] = {"--pause",
+                                          "--resume",
+                                          "--pause --resume k",
+                                          "--pause --forget k",
+                                          "--pause --json k",
+                                          "--resume --forget k",
+                                          "--quiet --json"};
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        char line[64];
+        snprintf(line, sizeof(line), "rlock jobs %s", options[i]);
+        expect_line(line, 64, "rlock: jobs: *");
+    }
 }
 END_TEST
 
@@ -462,7 +576,7 @@ START_TEST(test_a_forgotten_job_begins_anew)
     ck_assert_int_eq(job_run(web1, "k", "true"), 0);
     pass_s(1);
     ck_assert_int_eq(rlock_status("jobs", "--forget", "k", NULL), 0);
-    expect_table(0, "");
+    ck_assert_str_eq(job_state(web2, "k"), "none");
     expect_said(rlock_says(1, "jobs", "--forget", "k", NULL), "\"k\" has no record");
     expect_said(rlock_says(64, "jobs", "--forget", NULL), "--forget needs a KEY");
     pass_s(1);
@@ -649,6 +763,14 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_a_job_whose_host_dies_is_unfinished_after_the_ttl);
     tcase_add_test(tcase, test_each_success_of_a_semaphore_counts);
     tcase_add_test(tcase, test_only_the_first_key_names_the_job);
+    tcase = add_case(suite, "operators");
+    tcase_add_test(tcase, test_an_empty_list_is_a_problem);
+    tcase_add_test(tcase, test_quiet_prints_only_problems);
+    tcase_add_test(tcase, test_quiet_reports_a_host_that_is_alone);
+    tcase_add_test(tcase, test_a_paused_job_is_healthy_and_starts_nowhere);
+    tcase_add_test(tcase, test_a_pause_hides_no_run_and_no_failure);
+    tcase_add_test(tcase, test_a_pause_needs_a_record);
+    tcase_add_test(tcase, test_wrong_combinations_of_options);
     tcase = add_case(suite, "faults");
     tcase_add_loop_test(tcase, test_each_host_writes_its_runs_back_after_a_data_loss, 0, N_CHANGES);
     tcase_add_loop_test(tcase, test_a_running_job_is_followed_by_the_next_daemon, RESTARTED,

@@ -286,7 +286,7 @@ static void broker_on_claim(struct broker *broker, const struct ev_claim *claim)
     if (claim->from.lock_id != 0 && named_events_repeat(broker, claim)) {
         return;
     }
-    if (claim->n_keys > 0) {
+    if (claim->n_keys > 0 || claim->needs_consent) {
         multi_lock_begin(broker, claim);
     } else {
         (void)client_events_claim(broker, claim);
@@ -338,6 +338,9 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
     case EV_CANCEL:
         client_events_cancel(broker, &event->cancel);
         break;
+    case EV_CONSENT:
+        multi_lock_on_consent(broker, &event->consent);
+        break;
     case EV_INSPECT:
         client_events_inspect(broker, &event->inspect);
         break;
@@ -372,6 +375,7 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
         break;
     case EV_HEARING:
         handoff_hearing(broker, event->heard_route_id);
+        redis_events_check_rests(broker, event->heard_route_id);
         recovery_ask_all(broker);
         break;
     case EV_STOP:

@@ -59,7 +59,7 @@ static void trace_text(struct buf *out, const char *before, const char *text, si
 static const char *const trace_verbs[] = {
     [EV_CLAIM] = "claim",   [EV_UNLOCK] = "unlock",   [EV_REFRESH] = "refresh",
     [EV_CANCEL] = "cancel", [EV_INSPECT] = "inspect", [EV_FORCE] = "force",
-    [EV_ECHO] = "echo",
+    [EV_ECHO] = "echo",     [EV_CONSENT] = "consent",
 };
 static const char *const trace_facts[] = {
     [EV_HOSTS] = "heard that the list of hosts has changed",
@@ -162,6 +162,7 @@ void trace_event(struct buf *out, const struct event *event)
     case EV_UNLOCK:
     case EV_REFRESH:
     case EV_CANCEL:
+    case EV_CONSENT:
     case EV_INSPECT:
     case EV_FORCE:
     case EV_ECHO:
@@ -225,7 +226,7 @@ static const char *const trace_words[] = {
     [FX_AT_RISK] = "at_risk",     [FX_SAFE] = "safe",           [FX_RENEWED] = "renewed",
     [FX_WANTED] = "wanted",       [FX_LOST] = "lost",           [FX_ENDED] = "ended",
     [FX_NOTED] = "noted",         [FX_RESPOND] = "respond",     [FX_REPEATED] = "repeated",
-    [FX_SPLIT] = "split",
+    [FX_SPLIT] = "split",         [FX_RESERVED] = "reserved",
 };
 
 static void trace_word(struct buf *out, enum effect_kind kind, const char *key, size_t key_len)
@@ -393,6 +394,7 @@ void trace_effect(struct buf *out, const struct effect *effect)
     case FX_LOST:
     case FX_ENDED:
     case FX_NOTED:
+    case FX_RESERVED:
         trace_notice(out, effect->kind, &effect->notice);
         break;
     default:

@@ -38,19 +38,29 @@ static int64_t multi_lock_wait_ms(const struct broker *broker, const struct mult
                         : timing_max(multi_lock->asked_at_ms + wait_ms - broker->now_ms, 1);
 }
 
+/* Returns the request for the next key alone, and moves on. Its key is borrowed. */
+static struct ev_claim multi_lock_read_next(struct multi_lock *multi_lock)
+{
+    struct ev_claim claim = multi_lock->asked;
+    if (claim.n_keys == 0) {
+        return claim;
+    }
+    struct record_input in = {.at = claim.from.key + multi_lock->at,
+                              .end = claim.from.key + claim.from.key_len};
+    claim.from.key = record_read_bytes(&in, &claim.from.key_len);
+    claim.quota_id = (uint32_t)record_read_int(&in);
+    claim.quota_max = (uint32_t)record_read_int(&in);
+    claim.n_keys = 0;
+    multi_lock->at = (size_t)(in.at - multi_lock->asked.from.key);
+    return claim;
+}
+
 /* Asks for the next key. If that is refused, the request is refused, too. */
 static void multi_lock_ask_next(struct broker *broker, struct multi_lock *multi_lock)
 {
-    struct ev_claim claim = multi_lock->asked;
-    struct record_input in = {.at = claim.from.key + multi_lock->at,
-                              .end = claim.from.key + claim.from.key_len};
-    const char *key = record_read_bytes(&in, &claim.from.key_len);
-    claim.from.key = emit_bytes(broker, key, claim.from.key_len);
-    claim.quota_id = (uint32_t)record_read_int(&in);
-    claim.quota_max = (uint32_t)record_read_int(&in);
-    assert(!in.is_bad);
-    multi_lock->at = (size_t)(in.at - multi_lock->asked.from.key);
-    claim.n_keys = 0;
+    struct ev_claim claim = multi_lock_read_next(multi_lock);
+    assert(claim.from.key_len > 0);
+    claim.from.key = emit_bytes(broker, claim.from.key, claim.from.key_len);
     claim.terms.wait_ms = multi_lock_wait_ms(broker, multi_lock);
     claim.terms.auto_refresh = true; /* until all keys are granted */
     struct claim *made = client_events_claim(broker, &claim);
@@ -59,7 +69,7 @@ static void multi_lock_ask_next(struct broker *broker, struct multi_lock *multi_
         broker_touch_multi_lock(broker, multi_lock);
         return;
     }
-    made->n_keys = (uint8_t)multi_lock->asked.n_keys;
+    made->n_keys = (uint8_t)multi_lock_n_keys(multi_lock);
     key_set_multi_lock(made, multi_lock);
     multi_lock->claims[multi_lock->n_claims++] = made;
 }
@@ -71,6 +81,7 @@ static struct multi_lock *multi_lock_new(struct broker *broker, const struct ev_
     size_t keys_len = asked->from.key_len, note_len = asked->note_len;
     struct multi_lock *multi_lock = alloc_bytes(sizeof(*multi_lock) + keys_len + note_len);
     *multi_lock = (struct multi_lock){.asked = *asked, .asked_at_ms = asked_at_ms};
+    multi_lock->consent = asked->needs_consent ? MULTI_LOCK_UNASKED : MULTI_LOCK_ALLOWED;
     multi_lock->user = user_open(broker->users, asked->from.user_id);
     multi_lock->asked.from.key = multi_lock->bytes;
     multi_lock->asked.note = multi_lock->bytes + keys_len;
@@ -120,7 +131,11 @@ static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lo
         grant_set_bounds(broker, claim);
         grant_restart_age(broker, claim);
     }
-    emit_granted_all(broker, multi_lock);
+    if (multi_lock->asked.n_keys > 0) {
+        emit_granted_all(broker, multi_lock);
+    } else {
+        emit_granted(broker, multi_lock->claims[0]);
+    }
     multi_lock_free(broker, multi_lock);
 }
 
@@ -142,6 +157,28 @@ static bool multi_lock_is_sound(const struct broker *broker, const struct multi_
     return true;
 }
 
+void multi_lock_on_consent(struct broker *broker, const struct ev_consent *consent)
+{
+    const struct ev_request *from = &consent->from;
+    const struct session_claims *session = id_map_find(&broker->sessions, from->session_id);
+    const struct key *key = key_find(broker, from->key, from->key_len);
+    if (session == NULL || key == NULL) {
+        return;
+    }
+    struct claim *grant = key_find_claim_of(key, session, from->lock_id);
+    if (grant == NULL || grant->state != CLAIM_RESERVED || grant->fence != consent->fence) {
+        return;
+    }
+    if (consent->answer == CONSENT_GIVEN) {
+        grant->multi_lock->consent = MULTI_LOCK_ALLOWED;
+        broker_touch_multi_lock(broker, grant->multi_lock);
+        return;
+    }
+    enum refusal refusal = consent->answer == CONSENT_TOO_LATE ? REFUSED_UNAVAILABLE : REFUSED_HELD;
+    emit_refused_claim(broker, grant, refusal)->consent = consent->answer;
+    grant_end(broker, grant, ENDING_RELEASED);
+}
+
 bool multi_lock_settle(struct broker *broker)
 {
     struct multi_lock *multi_lock;
@@ -154,9 +191,13 @@ bool multi_lock_settle(struct broker *broker)
         } else if (multi_lock_last(multi_lock)->state == CLAIM_WAITING ||
                    claim_is_orphan(multi_lock_last(multi_lock))) {
             continue;
-        } else if (multi_lock->n_claims < multi_lock->asked.n_keys) {
+        } else if (multi_lock->n_claims < multi_lock_n_keys(multi_lock)) {
             multi_lock_ask_next(broker, multi_lock);
-        } else if (multi_lock_is_sound(broker, multi_lock)) {
+        } else if (multi_lock->consent == MULTI_LOCK_UNASKED) {
+            multi_lock->consent = MULTI_LOCK_ASKED;
+            emit_notice_again(broker, FX_RESERVED, multi_lock_last(multi_lock));
+        } else if (multi_lock->consent == MULTI_LOCK_ALLOWED &&
+                   multi_lock_is_sound(broker, multi_lock)) {
             multi_lock_finish(broker, multi_lock);
         }
     }
@@ -174,21 +215,18 @@ bool multi_lock_restore(struct broker *broker, const struct ev_claim *asked, int
         return false;
     }
     struct multi_lock *multi_lock = multi_lock_new(broker, asked, asked_at_ms);
-    const struct ev_request *from = &multi_lock->asked.from;
-    struct record_input keys = {.at = from->key, .end = from->key + from->key_len};
     while (multi_lock->n_claims < n_claims) {
-        size_t name_len;
-        const char *name = record_read_bytes(&keys, &name_len);
-        (void)record_read_int(&keys); /* the quota, which the claim has */
-        (void)record_read_int(&keys);
-        const struct key *key = key_find(broker, name, name_len);
-        struct claim *claim = key != NULL ? key_find_claim_of(key, session, from->lock_id) : NULL;
+        struct ev_request from = multi_lock_read_next(multi_lock).from;
+        const struct key *key = key_find(broker, from.key, from.key_len);
+        struct claim *claim = key != NULL ? key_find_claim_of(key, session, from.lock_id) : NULL;
         if (claim == NULL || claim->multi_lock != NULL || claim_is_taken_away(claim)) {
             return false;
         }
         key_set_multi_lock(claim, multi_lock);
         multi_lock->claims[multi_lock->n_claims++] = claim;
     }
-    multi_lock->at = (size_t)(keys.at - from->key);
+    if (asked->needs_consent) {
+        broker_touch_multi_lock(broker, multi_lock);
+    }
     return true;
 }

@@ -11,11 +11,18 @@
  * cannot deadlock. Keys that are granted already are held and renewed meanwhile. The request is
  * answered when the last key is granted. If one is refused, or lost before that, all are given
  * back.
+ *
+ * A request with needs_consent takes the same way, even for one key. When all keys are reserved,
+ * FX_RESERVED asks the daemon, and the grant waits for EV_CONSENT. Until then the lock has no
+ * cooldown, notices or history, so a request that is refused or withdrawn leaves nothing behind.
  */
 
 #include "daemon/core/state/state.h"
 
 void multi_lock_begin(struct broker *broker, const struct ev_claim *asked);
+
+/* Handles EV_CONSENT, unless its grant has ended. */
+void multi_lock_on_consent(struct broker *broker, const struct ev_consent *consent);
 
 /* Looks at the requests of which a claim was granted or has ended: asks for the next key, answers
  * the request, or gives all back. Returns true if there were any. Then keys may have been touched

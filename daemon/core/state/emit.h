@@ -63,7 +63,7 @@ const char *emit_bytes(struct broker *broker, const char *bytes, size_t len);
 /* Notices. */
 void emit_notice(struct broker *broker, enum effect_kind kind, const struct claim *grant,
                  enum ending reason);
-/* Repeats a notice that the client might have missed. It is not counted again. */
+/* Emits a notice without counting it: one that the client might have missed, or FX_RESERVED. */
 void emit_notice_again(struct broker *broker, enum effect_kind kind, const struct claim *grant);
 
 void emit_departed(struct broker *broker, uint64_t session_id);

@@ -178,6 +178,7 @@ struct lease {
     int32_t at_least_ms;    /* that term of the claim for which the lease was acquired */
     /* claim_cooldown_end_ms() of the claim for which the lease was acquired. */
     int64_t cooldown_end_ms;
+    int64_t cooldown_since_ms; /* the grant that has set the cooldown; 0: none has */
 
     struct lease_command *command;         /* NULL: no answer is awaited */
     struct lease_release *release;         /* NULL unless the lease is RELEASING */

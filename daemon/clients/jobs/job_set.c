@@ -100,10 +100,15 @@ void job_set_drop(struct job_set *jobs, struct job *job)
     free(job);
 }
 
+static bool job_set_is_precious(const struct job *job)
+{
+    return job->overdue_ms != 0 || job->pause.is_on;
+}
+
 static bool job_set_drops_before(const struct job *job, const struct job *other)
 {
-    if ((job->overdue_ms == 0) != (other->overdue_ms == 0)) {
-        return job->overdue_ms == 0;
+    if (job_set_is_precious(job) != job_set_is_precious(other)) {
+        return job_set_is_precious(other);
     }
     return job_used_at_ms(job) < job_used_at_ms(other);
 }

@@ -9,10 +9,15 @@
  *     after                                     the record is
  *
  *     a run's start, confirmation or end        urgent
+ *     a change by an administrator              urgent
+ *     a read of another host's run              deferred, if the run needs a witness
  *     a request                                 deferred, until a read finds that Redis needs it
  *     a possible data loss, or a restart        urgent if job_is_essential(), otherwise deferred
  *     twice the time since an essential run     deferred; Redis says whether it is superseded
  *     a write that has failed                   what it was, after a growing, random pause
+ *
+ * The first two hosts that report a copy of a run are its witnesses. The run is essential for them,
+ * as it is for its own host, so it is back in Redis before a recovery lets any job start.
  *
  * A host has one write in flight, except before a read and in a recovery. The more hosts there are,
  * the longer each waits between its writes of deferred records, so Redis gets about 270 a second in
@@ -34,7 +39,8 @@ void job_writer_on_run(struct job_set *jobs);
 void job_writer_flush(struct client_context *context);
 /* Begins a write at once, so that a read of all records which follows finds the urgent changes. */
 void job_writer_flush_for_list(struct client_context *context);
-/* Reads a key's record like job_table_call(), after writing this host's changes that it lacks. */
+/* Reads a key's record like job_table_call(), after writing this host's changes that it lacks. This
+ * host remembers the record (job_memory.h) before on_done is called. */
 void job_writer_find(struct client_context *context, const char *key, reply_fn on_done, void *ctx);
 
 /* Queues all records again if Redis might have lost data. */

@@ -50,6 +50,14 @@ static bool skip_log_is_explained(const struct skip *skip, const struct job_reco
     int64_t refused_at_ms = skip->at_ms - SKIP_LOG_SLACK_MS;
     struct period period = period_at(skip->once_per_ms, refused_at_ms, clock_now_ms());
     bool is_of_period = record->started_at_ms - ahead_ms >= period.begin_ms - SKIP_LOG_SLACK_MS;
+    /* The record would have forbidden the start anyway, as after a run in another time zone. */
+    bool is_done =
+        record->counted.fence > record->cleared_fence &&
+        record->counted.until_ms - ahead_ms > period.begin_ms + period_lead_ms(skip->once_per_ms) &&
+        record->counted.once_per_ms == skip->once_per_ms;
+    if (record->pause.is_on || is_done) {
+        return true;
+    }
     if (record->outcome == JOB_NEW || record->is_failed_start) {
         return false;
     }

@@ -278,6 +278,11 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
                  "only root, the daemon's own user and [acl] admin in rlockd.conf can force a lock "
                  "open");
         return rights_is_admin(rights);
+    case METHOD_PAUSE_JOB:
+        snprintf(ret_fault, RIGHTS_FAULT_CAP,
+                 "only root, the daemon's own user and [acl] admin in rlockd.conf can pause or "
+                 "resume a job");
+        return rights_is_admin(rights);
     case METHOD_REPLACE:
         snprintf(ret_fault, RIGHTS_FAULT_CAP,
                  "only root and the daemon's own user can replace the daemon");

@@ -26,7 +26,7 @@ bool request_may_take_long(enum method method)
     return method == METHOD_REFRESH || method == METHOD_INSPECT || method == METHOD_LIST ||
            method == METHOD_FORCE_UNLOCK || method == METHOD_DOCTOR || method == METHOD_WATCH ||
            method == METHOD_JOB || method == METHOD_JOBS || method == METHOD_FORGET_JOB ||
-           method == METHOD_END_JOB;
+           method == METHOD_END_JOB || method == METHOD_PAUSE_JOB;
 }
 
 /* The history of this host is answered at once, but that of another host is not. */
@@ -174,6 +174,7 @@ static void request_deinit_method(struct request_set *set, struct request *reque
     case METHOD_JOBS:
     case METHOD_FORGET_JOB:
     case METHOD_END_JOB:
+    case METHOD_PAUSE_JOB:
         request_remove_job_reader(set, request);
         errand_free(request->jobs.errand);
         break;

@@ -121,6 +121,7 @@ static const struct {
     {METHOD_JOB, "job", "{'key':'a'}"},
     {METHOD_JOBS, "jobs", "{}"},
     {METHOD_FORGET_JOB, "forget_job", "{'key':'a'}"},
+    {METHOD_PAUSE_JOB, "pause_job", "{'key':'a','paused':true}"},
     {METHOD_END_JOB, "end_job", "{'key':'a','fence':1}"},
 };
 

@@ -7,7 +7,6 @@ tests/system/real_programs/test_real_programs.c provides Redis and the daemons o
 """
 
 import os
-import re
 import select
 import shlex
 import signal
@@ -99,16 +98,15 @@ class CommandTest(unittest.TestCase):
     # The steps
 
     def run_nightly(self, host: str, command: str) -> None:
-        """Runs the command with the recipe's cron line, whose status is 0 even if it skips."""
+        """Runs the command with the recipe's cron line, which must not wait for an agent."""
         line = example("cron").split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0]
-        # The options that --once-per implies, because its cooldown would hide a held lock.
-        line = re.sub(r"--once-per \S+", "-n -E 0 -o", line)
         line = line.partition(" -- ")[0] + " -- sh -c " + shlex.quote(command)
         home = self.new_home(host)
         self.assertEqual(home.run(line), 0)
         self.assertEqual(home.output(), "")
         self.assertTrue(home.succeeds(CHECK), f"no agent runs after: {line}")
-        self.assertEqual(self.rival.run("rlock run -n backup true"), 0)
+        # This command refuses while the lock is held.
+        self.assertEqual(self.rival.run("rlock end-cooldown backup"), 0)
 
     def interrupt_job(self, interrupt: Callable[[subprocess.Popen], None], status: int) -> None:
         """The job has one process in its process group, and one that has left as agents do. With

@@ -32,12 +32,17 @@ static void bare_open(void)
 }
 
 /* rlock also inherits its output as descriptor 3. */
-static struct command *bare_run(const char *job)
+static struct command *bare_run_with(const char *options, const char *job)
 {
     static const char script[] = "mount -t tmpfs none /proc; mount -t tmpfs none /dev;"
-                                 "exec \"$0\" run -k 100ms k bash -c \"$1\" 3>&1";
+                                 "exec \"$0\" run $2 k bash -c \"$1\" 3>&1";
     return command_start((const char *[]){"unshare", "--map-root-user", "--mount", "sh", "-euc",
-                                          script, rlock_program(), job, NULL});
+                                          script, rlock_program(), job, options, NULL});
+}
+
+static struct command *bare_run(const char *job)
+{
+    return bare_run_with("-k 100ms", job);
 }
 
 static pid_t bare_read_pid(struct command *run)
@@ -64,6 +69,15 @@ START_TEST(test_leftovers_keep_the_lock_but_not_the_output)
     ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
     close(input);
     ck_assert_int_eq(rlock_status("run", "k", "true", NULL), 0);
+}
+END_TEST
+
+START_TEST(test_background_work_of_a_job_is_awaited)
+{
+    struct command *run = bare_run_with("--verbose --once-per 1d", "read -r <&0 &");
+    command_expect(run, "k stays locked");
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 0);
 }
 END_TEST
 
@@ -123,6 +137,7 @@ Suite *test_rlock_without_proc_suite(void)
     Suite *suite = suite_create("rlock_without_proc");
     TCase *tcase = scene_case(suite, "without_proc", bare_open);
     tcase_add_test(tcase, test_leftovers_keep_the_lock_but_not_the_output);
+    tcase_add_test(tcase, test_background_work_of_a_job_is_awaited);
     tcase_add_test(tcase, test_a_loss_ends_leftovers);
     tcase_add_test(tcase, test_a_cancelled_job_ends_stubborn_leftovers);
     tcase_add_test(tcase, test_a_killed_keeper_ends_the_job);

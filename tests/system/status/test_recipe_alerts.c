@@ -169,8 +169,8 @@ static void play_scheduled_jobs(void)
     }
     finish_job(job);
     for (int i = 0; i < 6; i++) {
-        run_line(CRON "--on-success backup false");
-        run_line(CRON "dump true");
+        ck_assert_int_eq(command_wait(start_line(CRON "--on-success backup", "true")), 1);
+        ck_assert_int_eq(command_wait(start_line(CRON "dump", "true")), i == 0 ? 0 : 1);
         pass_minutes(10);
     }
 }

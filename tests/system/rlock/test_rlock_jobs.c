@@ -8,6 +8,7 @@
  */
 
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/idle.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
@@ -332,6 +333,8 @@ START_TEST(test_a_paused_job_is_healthy_and_starts_nowhere)
     }
     job_expect_end(job_start_line(web1, "rlock jobs"), 0, "JOB *\nk    paused  *");
     expect_line("rlock jobs --quiet", 0, "");
+    expect_line("rlock show k", 0, "*\npaused *--resume*");
+    expect_line("rlock end-cooldown k", 0, "*is paused*--resume*");
     job_expect_end(job_start_line(web1, DAILY " 2>&-"), 1, "");
     for (int i = 0; i < 2; i++) {
         expect_line("rlock jobs --resume k", 0, "k: not paused*\n");
@@ -377,6 +380,48 @@ START_TEST(test_wrong_combinations_of_options)
         snprintf(line, sizeof(line), "rlock jobs %s", options[i]);
         expect_line(line, 64, "rlock: jobs: *");
     }
+}
+END_TEST
+
+/* --- a record that forbids a start although the key is free ----------------------------------- */
+
+static void delete_key(const char *state)
+{
+    scene_follow_waits();
+    job_await_state(web2, "k", state);
+    idle_await();
+    probe_do(scene.probe, "DEL k");
+    expect_line(DAILY " 2>&-", 1, "");
+}
+
+START_TEST(test_an_administrator_can_allow_a_rerun)
+{
+    job_set_noon();
+    job_finish(job_start(web1, "--once-per 1d", "k"), 3);
+    delete_key("failed");
+    expect_line("rlock show k", 0, "*\nrerun *end-cooldown*");
+    if (_i == 0) {
+        expect_line("rlock end-cooldown k", 0, "k: ended its cooldown; *");
+    } else {
+        expect_line("rlock force-unlock k", 0, "k: was free; *can now run again*");
+    }
+    expect_line("rlock force-unlock k", 1, "rlock: nobody holds k, and no earlier run *");
+    expect_line(DAILY, 0, "worked\n");
+}
+END_TEST
+
+START_TEST(test_the_advice_for_an_unfinished_run_allows_a_rerun)
+{
+    job_set_noon();
+    struct command *job = job_start(web1, "--once-per 1d", "k");
+    command_signal(job, SIGKILL);
+    command_expect_end(job);
+    ck_assert_int_eq(command_wait_signal(job), SIGKILL);
+    delete_key("unfinished");
+    expect_line("rlock end-cooldown k", 1, "*might still be working*");
+    expect_line(DAILY " 2>&-", 1, "");
+    expect_line("rlock end-cooldown k 2>&1 | sed -n 's/^rlock:   sudo //p' | sh -e && " DAILY, 0,
+                "k: was free; *\nworked\n");
 }
 END_TEST
 
@@ -771,6 +816,8 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_a_pause_hides_no_run_and_no_failure);
     tcase_add_test(tcase, test_a_pause_needs_a_record);
     tcase_add_test(tcase, test_wrong_combinations_of_options);
+    tcase_add_loop_test(tcase, test_an_administrator_can_allow_a_rerun, 0, 2);
+    tcase_add_test(tcase, test_the_advice_for_an_unfinished_run_allows_a_rerun);
     tcase = add_case(suite, "faults");
     tcase_add_loop_test(tcase, test_each_host_writes_its_runs_back_after_a_data_loss, 0, N_CHANGES);
     tcase_add_loop_test(tcase, test_a_running_job_is_followed_by_the_next_daemon, RESTARTED,

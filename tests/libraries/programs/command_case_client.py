@@ -16,6 +16,7 @@ WORKS = {
     # It shares this program's input and output. A signal interrupts the first `read`.
     "waits": """trap : TERM; echo '{"working":true}'; read -r line || read -r line""",
 }
+SKIPPED = 1  # the exit status
 ERRORS = {os.EX_USAGE: "invalid_params", os.EX_UNAVAILABLE: "unavailable"}
 
 
@@ -35,7 +36,7 @@ def run_job(
         before, has_run, after = command.communicate()[1].partition("ran:")
     if work == "exits":
         sys.exit(command.returncode)
-    if command.returncode == 0:
+    if command.returncode == (0 if has_run else SKIPPED):
         return {"ran": bool(has_run), "message": before + after}
     error = "work" if has_run else ERRORS.get(command.returncode, command.returncode)
     return {"error": error, "message": before + after}

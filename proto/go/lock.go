@@ -41,7 +41,7 @@ func newLock(s *session, params *lockParams) *Lock {
 	}
 	l.request = &request{method: "lock", params: params, isRepeatable: true, lock: l}
 	if params.Job != nil {
-		l.request.giveUpAt = time.Now().Add(jobWaitTime)
+		l.request.giveUpAt = time.Now().Add(params.Job.waitForDaemon())
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l

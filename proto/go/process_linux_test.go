@@ -147,3 +147,22 @@ func denyBootClock(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestJobDoesNotWaitForAForbiddenSocket(t *testing.T) {
+	if os.Getenv(childVariable) != "" {
+		if os.Getuid() == 0 {
+			must(t, syscall.Setuid(65534))
+		}
+		c := rlock.NewClient("")
+		job := runInBackground(c, "k")
+		passWithoutDaemon(t, c, 5*time.Second, job)
+		mustSay(t, receive(t, job), "is the user in group rlockd?")
+		return
+	}
+	t.Parallel()
+	p := startPuppet(t)
+	must(t, os.Chmod(p.path, 0))
+	if output, err := childCommand(t, p.path).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+}

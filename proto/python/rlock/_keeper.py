@@ -152,6 +152,8 @@ class Keeper:
                 session.fault = failure(message, "unavailable")
             except OSError as error:
                 session.fault = failure(f"no rlockd at {session.path}: {error}", "unavailable")
+                session.expects_daemon = True
+            session.fail_late_jobs()
             if now() > give_up_at:
                 break
             self._wait(min(0.005 + (now() - began_at) / 4, RETRY_MAX))
@@ -163,6 +165,7 @@ class Keeper:
         session = self._session
         connection = Connection(session.path)
         session.connections.append(connection)
+        session.expects_daemon = True
         params: Json = {"name": session.name, "grace_ms": int(_request.GRACE * 1000)}
         # A session that lasts as long as its process needs a keeper that can deliver late unlocks.
         if not _uwsgi.stops_threads():

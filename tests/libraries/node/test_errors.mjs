@@ -128,6 +128,20 @@ test("a socket that the user cannot open is blamed on the group", async (t) => {
   assert.match(`${output}`, /^unavailable .*EACCES.*; is the user in group rlockd\? \[key "k"\]$/m);
 });
 
+test("a job does not wait for a socket that the user cannot open", async (t) => {
+  const { client } = await openDaemon(t, {});
+  chmodSync(client.path, 0);
+  const program = `
+    const { Client } = require("./proto/node/rlock.cjs");
+    if (process.getuid() === 0) process.setuid(65534);
+    let nowMs = 0;
+    performance.now = () => (nowMs += 1000);
+    const job = new Client(process.argv[1]).runJob("k", { oncePerMs: 86_400_000 }, () => {});
+    job.catch(({ code }) => console.log(code, nowMs < 60_000));`;
+  const output = execFileSync(process.execPath, ["-e", program, client.path], { timeout: LONG_MS });
+  assert.equal(`${output}`, "unavailable true\n");
+});
+
 test("a key that the process holds at another daemon does not suggest a nested lock", async (t) => {
   const { client } = await openDaemon(t, { lock: refusal("no", { reason: "held", key: "k" }) });
   await withLock("k", () => assert.rejects(client.lock("k"), { message: 'no [key "k"]' }));

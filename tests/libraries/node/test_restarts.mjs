@@ -363,17 +363,18 @@ for (const awayMs of [0, 50_000, 2 * MINUTE_MS]) {
   });
 }
 
-test("a job waits only 5 s if its client has never been connected", async (t) => {
-  const [fresh, reopened] = [openClient(t), openClient(t)];
-  await reopened.call("ping");
-  await reopened.close(); // as the module does itself if many clients are idle
+test("a job of a new client waits for half its period, but for at least 5 s", async (t) => {
+  const client = openClient(t);
   askSync("kill");
-  const jobs = [fresh, reopened].map((client) => client.runJob("reopened", DAILY, () => {}));
+  const jobs = [{ oncePerMs: 1000 }, DAILY].map((rules) => client.runJob("new", rules, () => {}));
   const observers = jobs.map(observe);
-  await idle(7000);
-  const haveEnded = observers.map((hasEnded) => hasEnded());
+  const haveEnded = () => observers.map((hasEnded) => hasEnded());
+  await idle(4000);
+  const endsAt4 = haveEnded();
+  await idle(3000);
+  const endsAt7 = haveEnded();
   askSync("start");
-  assert.deepEqual(haveEnded, [true, false]);
+  assert.deepEqual([...endsAt4, ...endsAt7], [false, false, true, false]);
   await assert.rejects(jobs[0], { code: "unavailable" });
   assert.equal(await finish(jobs[1]), true);
 });

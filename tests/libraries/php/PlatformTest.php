@@ -35,6 +35,14 @@ final class PlatformTest extends Stage
         self::assertMatchesRegularExpression('/\Acannot connect .* only on Linux.*\z/', $output);
     }
 
+    public function testAJobDoesNotWaitLongOnMacOS(): void
+    {
+        $code = 'define("Rlock\Internal\PHP_OS_FAMILY", "Darwin");' . self::IMPATIENT . '
+            try { $client->runJob("a", fn () => null, 86400); }
+            catch (Rlock\UnavailableException $e) { echo $e->getMessage(); }';
+        self::assertStringContainsString('only on Linux', $this->one->php($code)->finish());
+    }
+
     /** No daemon can help, so the call does not wait for one. */
     public function testOnWindows(): void
     {

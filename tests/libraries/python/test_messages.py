@@ -127,13 +127,16 @@ class Permission(unittest.TestCase):
                 "import os, rlock\n"
                 "rlock._request.PATIENCE = 0\n"
                 "if os.getuid() == 0: os.setuid(65534)\n"
-                f"try: rlock.lock('k', client=rlock.Client({path!r})).acquire()\n"
-                "except rlock.UnavailableError as error: print(error)",
+                f"client = rlock.Client({path!r})\n"
+                "job = rlock.job('k', once_per=86400, client=client)(print)\n"
+                "for call in rlock.lock('k', client=client).acquire, job:\n"
+                "    try: call()\n"
+                "    except rlock.UnavailableError as error: print(error)",
                 "-B",
             )
         advice = "Permission denied (is the user in group rlockd?)"
         expected = f"cannot connect to rlockd at {path}: {advice}{KEY}\n"
-        self.assertEqual(done.stdout.decode(), expected, done.stderr)
+        self.assertEqual(done.stdout.decode(), 2 * expected, done.stderr)
 
 
 if __name__ == "__main__":

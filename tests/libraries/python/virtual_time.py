@@ -3,6 +3,7 @@
 """Tests what happens after a ttl has passed. The module's clock stands still until a test advances
 it, and the daemon's clock jumps ahead."""
 
+import asyncio
 import gc
 import threading
 import time
@@ -113,14 +114,21 @@ class VirtualTime(Case):
         self.pass_here(1.1 + rlock._request.PATIENCE)
         self.assertRaisesRegex(rlock.UnavailableError, "no rlockd at", tick.result, LONG)
 
-    def test_job_waits_5_seconds_if_it_was_never_connected(self):
-        client = rlock.Client("/nowhere")
-        self.addCleanup(client.close)
-        (tick,) = self.call_without_daemon(
-            client, rlock.job("k", once_per=DAY, client=client)(list)
-        )
-        self.pass_here(5.1)
-        self.assertRaisesRegex(rlock.UnavailableError, "no rlockd at", tick.result, LONG)
+    def test_job_in_asyncio_waits_even_if_it_was_never_connected(self):
+        async def work():
+            return "done"
+
+        path = rlock.Client().path
+        client = self.open_hasty_client(path + ".missing")
+        job = rlock.job(self.id(), once_per=DAY, client=client)(work)
+        with ThreadPoolExecutor() as pool:
+            tick = pool.submit(asyncio.run, job())
+            wait_until(lambda: client._open().fault)
+            self.pass_here(179)
+            client._open().give_up()
+            client._open().fail_late_jobs()
+            client._open().path = path
+            self.assertEqual(tick.result(LONG), "done")
 
     def open_hasty_client(self, path=None, timeout=0.3):
         client = rlock.Client(path, timeout)
@@ -174,9 +182,9 @@ class VirtualTime(Case):
         lock, job = self.start_calls(
             client,
             rlock.lock("k", wait=rlock.FOREVER, client=client).acquire,
-            rlock.job("k", once_per=DAY, client=client)(list),
+            rlock.job("k", once_per=1, client=client)(list),  # waits for at least five seconds
         )
-        wait_until(lambda: client._open().fault)  # the five seconds count from the first attempt
+        wait_until(lambda: client._open().fault)
         self.expect_failures_after(0.31, client, [lock], [job])
         self.expect_failures_after(5, client, [job])
 
@@ -186,7 +194,7 @@ class VirtualTime(Case):
         with rlock.lock("k", ttl=100 * TTL):
             lock = rlock.lock("k", wait=rlock.FOREVER, client=client)
             waiter, job = self.start_calls(
-                client, lock.acquire, rlock.job("job", once_per=DAY, client=client)(list)
+                client, lock.acquire, rlock.job("job", once_per=30, client=client)(list)
             )
             wait_until(lambda: client._open().fault)
             self.expect_failures_after(19, client, [job], [waiter])

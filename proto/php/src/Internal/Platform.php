@@ -55,10 +55,16 @@ final class Platform
         }
     }
 
+    /** Returns whether this system can have a daemon. */
+    public static function isLinux(): bool
+    {
+        return PHP_OS_FAMILY === 'Linux';
+    }
+
     /** Returns the given advice on Linux. On other systems, it would not help. */
     public static function advice(string $onLinux): string
     {
-        if (PHP_OS_FAMILY === 'Linux') {
+        if (self::isLinux()) {
             return $onLinux;
         }
         return 'rlockd runs only on Linux: use a container, or see "Testing" in rlock\'s README';

@@ -59,6 +59,7 @@ final class Link {
     private long expectedUntilMs = downSinceMs; // requests wait for a missing daemon until then
     private long helloSentMs;
     private boolean hasConnected; // a daemon has answered hello at some time
+    private boolean expectsDaemon; // an attempt has connected, or has failed for a temporary cause
 
     // From the replies to hello.
     private boolean keepsLocks; // the session outlives a connection
@@ -85,7 +86,9 @@ final class Link {
     void connect() {
         try {
             transport.connect();
+            expectsDaemon = true;
         } catch (IOException | UnsupportedOperationException e) {
+            expectsDaemon |= isLinux() && !isDenial(e);
             handleBreak(Failure.ofOutage("no rlockd at " + transport + ": " + e.getMessage()
                     + " (" + adviseOn(e) + ")"));
             return;
@@ -232,12 +235,13 @@ final class Link {
     }
 
     /** The same for a job, to which the program's timeout does not apply. */
-    long giveUpJobAtMs(long createdMs, long waitMs) {
+    long giveUpJobAtMs(long createdMs, long waitMs, long periodMs) {
         if (state != State.DOWN) {
             return createdMs + waitMs + defaultReplyTimeMs(1);
         }
-        // A job waits for a missing daemon as long as for Redis, unless there has never been one.
-        return createdMs + (hasConnected ? waitMs : REPLY_MS);
+        // A job waits for a missing daemon as long as for Redis, unless waiting cannot help.
+        long outageMs = expectsDaemon ? Math.min(waitMs, periodMs / 2) : 0;
+        return createdMs + Math.max(outageMs, REPLY_MS);
     }
 
     // --- failures ---
@@ -251,11 +255,19 @@ final class Link {
         return fault;
     }
 
+    private static boolean isLinux() {
+        return System.getProperty("os.name").equals("Linux");
+    }
+
+    private static boolean isDenial(Exception cause) {
+        return cause instanceof BindException; // the JDK's exception for EACCES
+    }
+
     private static String adviseOn(Exception cause) {
-        if (!System.getProperty("os.name").equals("Linux")) {
+        if (!isLinux()) {
             return "rlockd runs only on Linux: use a container, or TestDaemon for tests";
         }
-        if (cause instanceof BindException) { // the JDK's exception for EACCES
+        if (isDenial(cause)) {
             return "is the user in group rlockd?";
         }
         return "start rlockd, or set RLOCK_SOCKET to its socket;"

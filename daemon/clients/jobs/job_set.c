@@ -3,6 +3,7 @@
 
 #include "daemon/clients/jobs/job_set.h"
 
+#include "daemon/base/clock.h"
 #include "daemon/redis/job_table.h"
 
 #include <assert.h>
@@ -11,6 +12,8 @@
 /* About twice as many as Redis keeps. */
 enum { JOB_SET_MAX = 10000, JOB_SET_PER_USER_MAX = 2000 };
 enum { JOB_SET_DEFERRING_HOSTS_MIN = 10 }; /* fewer hosts cannot overload Redis with records */
+/* A request waits for the read that follows a skip (skip_log.h). Requests share their wake-ups. */
+enum { JOB_SET_TICK_MS = 1000, JOB_SET_REQUEST_TICKS = 3 };
 
 struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key_len)
 {
@@ -81,15 +84,27 @@ void job_set_save(const struct job_set *jobs, const struct job *job)
 void job_set_note_request(struct job_set *jobs, struct job *job)
 {
     job_set_save(jobs, job);
-    job_set_queue(jobs, job, JOB_QUEUE_DEFERRED);
-    job_set_wake_at(jobs, job_expires_at_ms(job));
+    if (job->request_due_at_ms == 0) {
+        job->request_due_at_ms =
+            (clock_now_ms() / JOB_SET_TICK_MS + JOB_SET_REQUEST_TICKS) * JOB_SET_TICK_MS;
+        job_set_wake_at(jobs, job->request_due_at_ms);
+    }
 }
 
 void job_set_note_change(struct job_set *jobs, struct job *job)
 {
     job->is_superseded = false;
-    job_set_note_request(jobs, job);
+    job_set_save(jobs, job);
     job_set_queue(jobs, job, JOB_QUEUE_URGENT);
+    job_set_wake_at(jobs, job_expires_at_ms(job));
+}
+
+void job_set_queue_request(struct job_set *jobs, struct job *job)
+{
+    if (job->request_due_at_ms != 0) {
+        job->request_due_at_ms = 0;
+        job_set_queue(jobs, job, JOB_QUEUE_DEFERRED);
+    }
 }
 
 void job_set_drop(struct job_set *jobs, struct job *job)

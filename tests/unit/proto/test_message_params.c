@@ -10,6 +10,7 @@
 
 #include <check.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 Suite *test_message_params_suite(void);
@@ -145,7 +146,10 @@ START_TEST(an_integer_has_bounds)
     snprintf(number, sizeof(number), "%lld", (long long)row->max + 1);
     assert_integer_refused(row, number);
     for (int i = 0; i < N(never); i++) {
-        assert_integer_refused(row, never[i]);
+        bool is_in_range = row->min < 0 && strtod(never[i], NULL) == -1;
+        if (!is_in_range) {
+            assert_integer_refused(row, never[i]);
+        }
     }
     if (row->is_nullable) {
         assert_integer_taken(row, "null", FOREVER);

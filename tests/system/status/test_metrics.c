@@ -305,17 +305,16 @@ START_TEST(test_forgotten_job)
 }
 END_TEST
 
-/* The endpoint has no authentication. */
-START_TEST(test_job_without_overdue_is_not_named)
+/* Such a job has a learned limit, so it can have an alert, which --forget must end. */
+START_TEST(test_job_without_overdue_is_monitored)
 {
-    metrics_add_job("backup");
-    ck_assert_int_eq(rlock_status("run", "--once-per", "1d", "private", "true", NULL), 0);
-    ck_assert_int_eq(rlock_status("jobs", "private", NULL), 0);
-    ck_assert_ptr_null(strstr(metrics_get(), "private"));
-    ck_assert_int_eq(rlock_status("jobs", "--forget", "private", NULL), 0);
-    const char *answer = metrics_get();
-    metrics_expect(answer, "{key=\"backup\"}");
-    ck_assert_ptr_null(strstr(answer, "private"));
+    ck_assert_int_eq(rlock_status("run", "--once-per", "1d", "backup", "true", NULL), 0);
+    ck_assert_int_eq(rlock_status("jobs", "backup", NULL), 0); /* this waits for the record */
+    ck_assert_int_eq(metrics_job_ms("overdue_after_seconds"), 32 * INT64_C(24) * 3600000);
+    scene_pass_ms(100);
+    int64_t forgotten_at_ms = metrics_redis_now_ms();
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "backup", NULL), 0);
+    ck_assert_int_eq(metrics_job_ms("forgotten_timestamp_seconds"), forgotten_at_ms);
 }
 END_TEST
 
@@ -643,7 +642,7 @@ Suite *test_metrics_suite(void)
     tcase_add_test(tcase, test_other_users);
     tcase_add_test(tcase, test_values_of_a_job);
     tcase_add_test(tcase, test_forgotten_job);
-    tcase_add_test(tcase, test_job_without_overdue_is_not_named);
+    tcase_add_test(tcase, test_job_without_overdue_is_monitored);
     tcase_add_test(tcase, test_odd_keys);
     tcase_add_test(tcase, test_many_jobs);
     tcase_add_test(tcase, test_results_are_counted);

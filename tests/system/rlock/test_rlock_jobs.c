@@ -356,6 +356,21 @@ START_TEST(test_a_pause_hides_no_run_and_no_failure)
 }
 END_TEST
 
+START_TEST(test_only_an_administrator_can_change_a_pause)
+{
+    skip_unless_root();
+    ck_assert_int_eq(job_run(web2, "k", "true"), 0);
+    scene_follow_waits();
+    struct client *other = scene_client_as(OTHER_USER);
+    int id = client_ask(other, "pause_job", "{'key':'k','paused':true}");
+    client_expect_error(other, id, 6, "denied");
+    expect_line("rlock jobs -q --pause k", 0, "");
+    id = client_ask(other, "pause_job", "{'key':'k','paused':false}");
+    client_expect_error(other, id, 6, "denied");
+    ck_assert_str_eq(job_state(web1, "k"), "paused");
+}
+END_TEST
+
 /* A typo must not look like a pause. */
 START_TEST(test_a_pause_needs_a_record)
 {
@@ -814,6 +829,7 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_quiet_reports_a_host_that_is_alone);
     tcase_add_test(tcase, test_a_paused_job_is_healthy_and_starts_nowhere);
     tcase_add_test(tcase, test_a_pause_hides_no_run_and_no_failure);
+    tcase_add_test(tcase, test_only_an_administrator_can_change_a_pause);
     tcase_add_test(tcase, test_a_pause_needs_a_record);
     tcase_add_test(tcase, test_wrong_combinations_of_options);
     tcase_add_loop_test(tcase, test_an_administrator_can_allow_a_rerun, 0, 2);

@@ -52,9 +52,10 @@ static bool inquiry_has_spare_permits(const struct key *key)
 /* Whether Redis might have something of this host that is about to be released. */
 static bool inquiry_must_wait(const struct broker *broker, const struct key *key)
 {
-    /* An exclusive holder keeps the key, whatever becomes of older leases. */
+    /* An exclusive holder keeps the key, whatever becomes of older leases, once it has consent. */
     if (key->grants != NULL && lease_is_exclusive(key->lease)) {
-        return false;
+        const struct multi_lock *multi_lock = key->grants->multi_lock;
+        return multi_lock != NULL && multi_lock->consent == MULTI_LOCK_ASKED;
     }
     /* The attempt in flight might get a lease that nobody wants any more. */
     if (key->waiting == NULL && key_has_attempt(key)) {

@@ -7,7 +7,8 @@
  *
  * A lingering lease is released first. The response is sent when Redis has nothing of the key left
  * that no client of this host uses, so that the other host's next attempt finds the truth. Holders
- * are not affected: for a key that is simply held, the response is sent at once.
+ * are not affected: for a key that is simply held, the response is sent at once. For a job's
+ * reserved key, it follows the consent or the release (multi_lock.h).
  *
  * If Redis does not confirm a release within redis_timeout_ms, the inquiry is dropped.
  */

@@ -255,7 +255,7 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
                   char ret_fault[RIGHTS_FAULT_CAP])
 {
     if (!rights->book->has_rules && message->method != METHOD_FORCE_UNLOCK &&
-        message->method != METHOD_REPLACE) {
+        message->method != METHOD_PAUSE_JOB && message->method != METHOD_REPLACE) {
         return true;
     }
     switch (message->method) {

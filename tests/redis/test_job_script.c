@@ -16,6 +16,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 Suite *test_job_script_suite(void);
 
@@ -208,6 +209,98 @@ START_TEST(test_reports_merge_in_any_order_and_any_number_of_times)
 }
 END_TEST
 
+#define COUNTED(fence, at)                                                                 \
+    "'counted':'180000000000000" #fence "','counted_at':" #at ",'counted_until':50" #fence \
+    ",'counted_per':1000"
+#define CLEARED(fence) "'cleared':'180000000000000" #fence "'"
+
+/* Three reports, and what the record says about the next start after any order of them. */
+static const struct {
+    const char *reports[3];
+    char counted, cleared; /* the last digits of these fences; 0: none */
+    int64_t counted_at;
+    bool is_paused;
+} consents[] = {
+    /* A test by hand keeps the counted run, and a delayed report does not move it. */
+    {{REPORT("'requested':-9," RUN(1, "'started':-8," COUNTED(1, -8))),
+      REPORT("'requested':-9," RUN(1, "'started':-2," COUNTED(1, -2))),
+      REPORT("'requested':-9," RUN(2, "'started':-5"))},
+     .counted = '1',
+     .counted_at = -8},
+    /* The counted run and the cleared fence grow, whichever run reports them. */
+    {{REPORT("'requested':-9," RUN(3, "'started':-3," COUNTED(1, -8) "," CLEARED(1))),
+      REPORT("'requested':-9," RUN(2, "'started':-5," COUNTED(2, -5) "," CLEARED(2))),
+      REPORT("'requested':-9," RUN(1, "'started':-8," COUNTED(1, -8)))},
+     .counted = '2',
+     .cleared = '2',
+     .counted_at = -5},
+    /* The highest version of a pause or a resume counts. */
+    {{REPORT("'requested':-9,'pause':1,'is_paused':true"), REPORT("'requested':-9,'pause':2"),
+      REPORT("'requested':-1")},
+     .is_paused = false},
+    {{REPORT("'requested':-9,'pause':3,'is_paused':true"), REPORT("'requested':-9,'pause':2"),
+      REPORT("'requested':-1")},
+     .is_paused = true},
+    /* --forget cancels a pause and the counted run, also in the report of a later run. */
+    {{REPORT("'requested':-9,'pause':3,'is_paused':true"),
+      REPORT("'forgotten':-5,'forgets_pause':true"),
+      REPORT("'requested':-2," RUN(2, "'started':-2," COUNTED(1, -8)))},
+     .is_paused = false},
+};
+
+static char last_digit(const json_t *run, const char *name)
+{
+    const char *fence = json_string_value(json_object_get(run, name));
+    return fence != NULL ? fence[strlen(fence) - 1] : '\0';
+}
+
+START_TEST(test_consent_does_not_depend_on_the_order_of_reports)
+{
+    static const char *const orders[] = {"0120", "0210", "1021", "1201", "2012", "2102"};
+    for (size_t i = 0; i < sizeof(orders) / sizeof(orders[0]); i++) {
+        probe_do(probe, "DEL jobs");
+        for (const char *digit = orders[i]; *digit != '\0'; digit++) {
+            ck_assert(write_report("%s", consents[_i].reports[*digit - '0']));
+        }
+        const json_t *run = json_object_get(find("k"), "run");
+        ck_assert_int_eq(last_digit(run, "counted"), consents[_i].counted);
+        ck_assert_int_eq(last_digit(run, "cleared"), consents[_i].cleared);
+        ck_assert_int_eq(member_or(run, "counted_at", now_ms) - now_ms, consents[_i].counted_at);
+        if (consents[_i].counted != 0) {
+            ck_assert_int_eq(member_int(run, "counted_until") - now_ms,
+                             500 + consents[_i].counted - '0');
+        }
+        ck_assert((json_object_get(record, "is_paused") != NULL) == consents[_i].is_paused);
+    }
+}
+END_TEST
+
+START_TEST(test_a_copy_does_not_shorten_the_life_of_a_run)
+{
+    write_report(REPORT("'requested':-9," RUN(1, "'started':-9,'alive':90")));
+    write_report(REPORT("'requested':-9,'witness':7," RUN(1, "'started':-9,'alive':10")));
+    const json_t *run = json_object_get(find("k"), "run");
+    ck_assert_int_eq(member_int(run, "alive") - now_ms, 90);
+}
+END_TEST
+
+#define COPY(fence, witness) \
+    REPORT("'requested':-9,'witness':" #witness "," RUN(fence, "'started':-9"))
+
+START_TEST(test_each_run_has_two_witnesses)
+{
+    ck_assert_int_eq(write_report(COPY(1, 11)), STORED);
+    ck_assert_int_eq(write_report(COPY(1, 11)), STORED);
+    ck_assert_int_eq(write_report(COPY(1, 12)), STORED);
+    write_report(REPORT("'requested':-9," RUN(1, "'started':-9,'ending':'released','status':0")));
+    ck_assert_int_eq(write_report(COPY(1, 13)), SUPERSEDED);
+    ck_assert_int_eq(write_report(COPY(1, 12)), STORED);
+    ck_assert_int_eq(write_report(COPY(2, 13)), STORED);
+    ck_assert_int_eq(write_report(COPY(1, 11)), SUPERSEDED);
+    ck_assert_int_eq(write_report(COPY(2, 14)), STORED);
+}
+END_TEST
+
 START_TEST(test_a_late_report_does_not_undo_the_stop_of_a_run)
 {
     static const char lost[] = REPORT("'requested':-9," RUN(1, "'started':-9,'ending':'max_hold'"));
@@ -251,6 +344,11 @@ START_TEST(test_a_damaged_record_is_replaced)
                                           "{\"expires\":9e12,\"first\":\"x\"}",
                                           "{\"expires\":9e12,\"run\":{}}",
                                           "{\"expires\":9e12,\"run\":7}",
+                                          "{\"expires\":9e12,\"pause\":\"x\"}",
+                                          "{\"expires\":9e12,\"gaps\":7}",
+                                          "{\"expires\":9e12,\"success\":1,\"gaps\":{}}",
+                                          "{\"expires\":9e12,\"forgotten\":1,\"run\":{\"fence\":"
+                                          "\"1\",\"started\":2,\"counted_at\":[]}}",
                                           "{\"expires\":9e12,\"requested\":1e300}",
                                           "{\"expires\":9e12,\"forgotten\":1e300}"};
     ck_assert(request("a", 0));
@@ -330,6 +428,19 @@ START_TEST(test_a_monitored_job_displaces_its_users_oldest_unmonitored_job)
 }
 END_TEST
 
+START_TEST(test_a_pause_displaces_a_job_and_is_not_displaced)
+{
+    for (int i = 1; i < RECORDS_PER_OWNER_MAX; i++) {
+        ck_assert(request_monitored("a", i));
+    }
+    ck_assert(request("a", 0));
+    ck_assert(write_report("{'key':'k','owner':'a','requested':0,'pause':1,'is_paused':true}"));
+    ck_assert_ptr_null(find("a0"));
+    ck_assert(!request_monitored("a", RECORDS_PER_OWNER_MAX));
+    ck_assert_ptr_nonnull(find("k"));
+}
+END_TEST
+
 /* The refusals do not take a census each; only a census would delete the damaged member. */
 START_TEST(test_a_monitored_job_displaces_no_other_monitored_job)
 {
@@ -375,9 +486,9 @@ END_TEST
 START_TEST(test_expired_records_make_room_and_the_key_expires)
 {
     fill_table();
-    ck_assert(write_report("{'key':'a0','owner':'a','requested':0,'overdue':%d,'overdue_at':0}",
-                           (int)DAY_MS));
-    script_stage_pass_ms(90 * DAY_MS - 1);
+    ck_assert(write_report("{'key':'a0','owner':'a','requested':0,'overdue':%lld,'overdue_at':0}",
+                           (long long)(33 * DAY_MS)));
+    script_stage_pass_ms((32 + 90) * DAY_MS - 1);
     ck_assert(!request("c", 0));
     ck_assert_int_eq(probe_ttl_ms(probe, "jobs"), DAY_MS + 1);
     script_stage_pass_ms(1);
@@ -426,7 +537,12 @@ Suite *test_job_script_suite(void)
     tcase_add_checked_fixture(tcase, open_redis, close_redis);
     tcase_add_loop_test(tcase, test_reports_merge_in_any_order_and_any_number_of_times, 0,
                         sizeof(merges) / sizeof(merges[0]));
-    tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 9);
+    tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 13);
+    tcase_add_loop_test(tcase, test_consent_does_not_depend_on_the_order_of_reports, 0,
+                        sizeof(consents) / sizeof(consents[0]));
+    tcase_add_test(tcase, test_a_copy_does_not_shorten_the_life_of_a_run);
+    tcase_add_test(tcase, test_each_run_has_two_witnesses);
+    tcase_add_test(tcase, test_a_pause_displaces_a_job_and_is_not_displaced);
     tcase_add_test(tcase, test_one_user_cannot_take_all_records);
     tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
     tcase_add_test(tcase, test_a_late_report_does_not_undo_the_stop_of_a_run);

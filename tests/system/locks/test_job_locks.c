@@ -207,7 +207,7 @@ START_TEST(test_command_shares_the_job)
 {
     static const char line[] = "rlock run --once-per 1h job echo ran";
     finish(expect_grant(ask(first, HOURLY)), 0);
-    job_expect_end(job_start_line(second->rlockd, line), 0, "");
+    job_expect_end(job_start_line(second->rlockd, line), 1, "");
     jump_to(HOUR_MS);
     job_expect_end(job_start_line(second->rlockd, line), 0, "ran\n");
     fleet_pass_ms(SECOND_MS);
@@ -667,10 +667,28 @@ END_TEST
 
 START_TEST(test_hanging_replica_ends_no_run)
 {
-    fleet_freeze_replica();
     struct run run = expect_grant(ask(first, HOURLY));
+    fleet_freeze_replica();
     fleet_pass_ms(2 * TTL_MS);
     expect_ttl(run, TTL_MS);
+}
+END_TEST
+
+/* A failover could lose a cooldown that the replica lacks, and another host would run the job. */
+START_TEST(test_start_waits_for_a_hanging_replica)
+{
+    fleet_freeze_replica();
+    struct run run = ask(first, HOURLY);
+    fleet_pass_ms(10 * SECOND_MS);
+    client_expect_nothing(run.client);
+    if (_i == 0) {
+        fleet_thaw_replica();
+    } else {
+        probe_do(fleet.probe, "CLIENT KILL TYPE replica"); /* as after repl-timeout */
+    }
+    fleet_await_message(run.client, MINUTE_MS);
+    finish(expect_grant(run), 0);
+    expect_skip(ask(second, HOURLY));
 }
 END_TEST
 
@@ -832,8 +850,10 @@ Suite *test_job_locks_suite(void)
     tcase_add_test(tcase, test_run_looks_alive_for_its_validity);
     tcase_add_test(tcase, test_run_outlasts_its_period);
     tcase_add_loop_test(tcase, test_next_daemon_continues_the_run, 0, 2);
-    tcase_add_test(fleet_case(suite, "replica", open_with_replica),
-                   test_hanging_replica_ends_no_run);
+
+    tcase = fleet_case(suite, "replica", open_with_replica);
+    tcase_add_test(tcase, test_hanging_replica_ends_no_run);
+    tcase_add_loop_test(tcase, test_start_waits_for_a_hanging_replica, 0, 2);
 
     tcase = fleet_case(suite, "skips", open_plain);
     tcase_add_loop_test(tcase, test_skip_without_a_run_is_logged, 0, COUNT(obstacles));

@@ -26,7 +26,7 @@ $(STATIC_OBJ): private PKG_CFLAGS = $(JANSSON_CFLAGS)
 # The linker warns of functions that load modules, so its warnings are errors.
 $(BUILD)/static/rlock: private LINKING = $(STATIC_LINKING) -Wl,--fatal-warnings \
     $(shell sed -n 's/.* REPLACES(\([a-z_]*\));$$/-Wl,--wrap=\1/p' $(STATIC_SRC))
-$(BUILD)/static/rlock: $(CLI_OBJ) $(STATIC_OBJ) $(BUILD)/librlock.a
+$(BUILD)/static/rlock: $(CLI_OBJ) $(STATIC_OBJ) $(PIC_OBJ)
 	@mkdir -p $(@D)
 	$(call say,LINK)
 	$(Q)$(LINK) $$($(PKG_CONFIG) --static --libs $(CLI_PACKAGES)) -pthread

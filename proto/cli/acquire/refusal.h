@@ -28,6 +28,8 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
 
 /* Whether the error has that `why` of protocol.md. */
 bool refusal_has_reason(const struct rlock_error *error, const char *why);
+/* Whether the job's record has forbidden the start, although the key was free. */
+bool refusal_is_by_record(const struct rlock_error *error);
 /* Whether the lock is taken, as opposed to an error that left this open. */
 bool refusal_is_conflict(const struct rlock_error *error);
 

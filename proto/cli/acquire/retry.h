@@ -7,6 +7,7 @@
  *
  * A scheduled job (schedule.h) also waits out a short outage. For such a job, -n means "do not wait
  * for a holder": while Redis or the daemon is unavailable, `run`, `hold` and `take` retry silently.
+ * With --once-per, the daemon waits out an outage of Redis within a single attempt.
  *
  * An attempt without a reply might have locked the key in Redis. All other hosts are then refused
  * and skip the job, so this host must be the one that runs it. Two rules ensure that:
@@ -30,12 +31,15 @@
  * A permanent error, such as a wrong Redis password, ends the retries at once. A daemon that hangs
  * prolongs them by up to 6 seconds, in which link.h detects the hang, unless the period ends first.
  *
- * A standby (-w) also retries after a refusal, unless the key stays locked until the period ends.
- * It exits with 69 only after a permanent error, or if an outage lasts until its time is over.
- * standby.h prolongs its pauses.
+ * A refusal by the job's record is final: the job is paused, or has run in this period.
+ *
+ * A standby (-w) also retries after a refusal because of a holder, unless the key stays locked
+ * until the period ends. It exits with 69 only after a permanent error, or if an outage lasts until
+ * its time is over. standby.h prolongs its pauses.
  */
 
 #include "proto/cli/acquire/schedule.h"
+#include "proto/cli/query/link.h"
 
 struct retry {
     const struct args *args;
@@ -49,9 +53,9 @@ struct retry {
     int64_t refused_since_ms;   /* the first refusal of several keys since `failure`; 0: none */
     bool has_lost_daemon;       /* a connection has broken */
     struct rlock_error failure; /* the last temporary error of a request; code 0: none */
-    /* The reply to `inspect` with which retry_plan() has checked a refusal, or NULL. Its caller
-     * frees it. */
-    json_t *lock;
+    /* The reply to `inspect` and the job's record with which retry_plan() has checked a refusal.
+     * Each can be NULL. Its caller frees them. */
+    json_t *lock, *job;
 };
 
 struct retry retry_begin(const struct args *args);

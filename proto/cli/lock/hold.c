@@ -252,7 +252,7 @@ int hold_command(const struct args *args)
         status = hold_keep(&holder, &output);
         /* If the daemon is silent, the lease is about to expire, and rlock must end now. */
         if (status == EX_TEMPFAIL && holder.state == HOLDER_HELD) {
-            (void)!rlock_unlock_start(holder.lock);
+            lock_holder_start_unlock(&holder);
         } else if (lock_holder_give_back(&holder) != 0) {
             status = EX_TEMPFAIL;
         }

@@ -19,6 +19,7 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/lock/cancellation.h"
+#include "proto/cli/lock/further_keys.h"
 #include "proto/cli/lock/leftover.h"
 #include "proto/cli/lock/lock_holder.h"
 #include "proto/cli/lock/max_hold.h"
@@ -357,16 +358,16 @@ static bool run_set_environment(const struct lock_holder *holder)
 {
     enum { FENCE_MAX = 24 };
     char fences[(ARGS_MORE_KEYS_MAX + 1) * FENCE_MAX], *at = fences;
+    int64_t tokens[ARGS_MORE_KEYS_MAX + 1];
     const char *key;
     if (holder->state == HOLDER_NESTED) {
         return true; /* the outer rlock has set the variables */
     }
     for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
-        at += snprintf(at, FENCE_MAX, "%s%lld", i > 0 ? " " : "",
-                       (long long)rlock_fence_of(holder->lock, key));
+        tokens[i] = lock_holder_fence_of(holder, key);
+        at += snprintf(at, FENCE_MAX, "%s%lld", i > 0 ? " " : "", (long long)tokens[i]);
     }
-    if (!nested_tell(holder->args, holder->lock) ||
-        setenv("RLOCK_KEY", holder->args->operand, 1) != 0 ||
+    if (!nested_tell(holder->args, tokens) || setenv("RLOCK_KEY", holder->args->operand, 1) != 0 ||
         setenv("RLOCK_FENCES", fences, 1) != 0) {
         return false;
     }
@@ -552,7 +553,7 @@ static int run_keep(struct run *run)
     }
     run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
     if (run->child.has_ended) {
-        rlock_set_exit_status(holder->lock, run_recorded_status(run));
+        lock_holder_set_exit_status(holder, run_recorded_status(run));
     }
     if (run->child.has_ended && holder->state == HOLDER_HELD) {
         job_report_keep_result(&holder->job, holder->lock, holder->granted_at_ms,
@@ -562,7 +563,7 @@ static int run_keep(struct run *run)
     /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
      * wait for the reply. */
     if (run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD) {
-        (void)!rlock_unlock_start(holder->lock);
+        lock_holder_start_unlock(holder);
         return status;
     }
     if (status == EXIT_SUCCESS && run_recorded_status(run) != EXIT_SUCCESS) {
@@ -577,7 +578,7 @@ static int run_keep(struct run *run)
  * *ret_status is set. */
 static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
 {
-    if (!lock_holder_open(holder, args, ret_status)) {
+    if (!lock_holder_open(holder, args, ret_status) || !further_keys_acquire(holder, ret_status)) {
         return false;
     }
     if (args->any != NULL && !pool_set_environment(&holder->acquire.pool, args)) {

@@ -26,13 +26,13 @@ enum {
     NESTED_KIND_CAP = 80,
 };
 
-bool nested_tell(const struct args *args, const struct rlock *lock)
+bool nested_tell(const struct args *args, const int64_t *fences)
 {
     const char *outer = getenv(NESTED_VARIABLE), *key;
     char *text = strdup(outer != NULL ? outer : "");
     for (size_t i = 0; text != NULL && (key = args_key(args, i)) != NULL; i++) {
         char *rest = text;
-        if (asprintf(&text, "%lld %s\n%s", (long long)rlock_fence_of(lock, key), key, rest) < 0) {
+        if (asprintf(&text, "%lld %s\n%s", (long long)fences[i], key, rest) < 0) {
             text = NULL;
         }
         free(rest);

@@ -30,8 +30,8 @@ struct nested_outer {
     int64_t permits;
 };
 
-/* Adds the granted keys to the environment. False: no memory. */
-bool nested_tell(const struct args *args, const struct rlock *lock);
+/* Adds the granted keys to the environment, each with its fencing token. False: no memory. */
+bool nested_tell(const struct args *args, const int64_t *fences);
 
 /* The fence of the key in the environment; 0: none. */
 int64_t nested_recall(const char *key);

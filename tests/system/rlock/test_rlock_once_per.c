@@ -145,7 +145,7 @@ static void expect_run(struct command *line)
 
 static void expect_skip(struct command *line)
 {
-    expect_end(line, 0, "");
+    expect_end(line, 1, "");
 }
 
 static void expect_outage(struct command *line)
@@ -165,6 +165,14 @@ static void end_long_job(struct command *line, int status)
 {
     command_type(line, status == 0 ? "0\n" : "3\n");
     expect_end(line, status, "");
+}
+
+/* For a host that has already started the job in this period. */
+static void expect_second_skip(const struct rlockd *host, const char *words)
+{
+    char quiet[LINE_CAP / 2];
+    snprintf(quiet, sizeof(quiet), "-q %s", words);
+    expect_skip(start_line(host, quiet));
 }
 
 /* Waits until the daemon has refused two more requests, so their sender retries. */
@@ -214,14 +222,14 @@ static const struct {
     {"--once-per 1d --at-least 1h" JOB, "19 23:59:30"},
     {"--once-per 1h --at-least 2h" JOB, "19 02:00:00"},
     {"--once-per 1h --at-least 2h --on-success" JOB, "19 02:00:00"},
-    {"--once-per 1d -K job other echo ran", "19 23:59:30"},
-    {"--once-per 1d --on-success -K job other echo ran", "19 23:59:30"},
+    {"--once-per 1d -K other" JOB, "19 23:59:30"},
+    {"--once-per 1d --on-success -K other" JOB, "19 23:59:30"},
     /* This week has 169 hours. */
     {"--once-per 7d -w forever" JOB, "25 23:59:30"},
     {"--once-per 7d -w forever --on-success" JOB, "25 23:59:30"},
-    {"--once-per 7d -K job other echo ran", "25 23:59:30"},
-    {"--once-per 7d --on-success -K job other echo ran", "25 23:59:30"},
-    {"-n -E 0 --at-least 7d --overdue 8d" JOB, "25 23:00:00"},
+    {"--once-per 7d -K other" JOB, "25 23:59:30"},
+    {"--once-per 7d --on-success -K other" JOB, "25 23:59:30"},
+    {"-n -q --at-least 7d --overdue 8d" JOB, "25 23:00:00"},
 };
 
 START_TEST(test_key_stays_locked_for_the_period)
@@ -229,7 +237,7 @@ START_TEST(test_key_stays_locked_for_the_period)
     expect_run(start_line(first, cooldowns[_i].words));
     expect_locked_until("job", cooldowns[_i].locked_until);
     expect_skip(start_line(second, cooldowns[_i].words));
-    expect_skip(start_line(first, cooldowns[_i].words));
+    expect_second_skip(first, cooldowns[_i].words);
 }
 END_TEST
 
@@ -245,8 +253,8 @@ START_TEST(test_each_day_has_one_run)
                   {"26 03:00:00", true}};
     for (int i = 0; i < COUNT(starts); i++) {
         go_to(starts[i].time);
-        expect_end(start_line(i % 2 == 0 ? first : second, "--once-per 1d" JOB), 0,
-                   starts[i].runs ? "ran\n" : "");
+        expect_end(start_line(i % 2 == 0 ? first : second, "-q --once-per 1d" JOB),
+                   starts[i].runs ? 0 : 1, starts[i].runs ? "ran\n" : "");
     }
 }
 END_TEST
@@ -332,7 +340,7 @@ START_TEST(test_grant_follows_retries)
 {
     probe_do(scene.probe, "CONFIG SET maxmemory 1");
     struct command *line = start_line(first, late_lines[_i]);
-    AWAIT(stat_of(first, "request_errors") > 0);
+    AWAIT(stat_of(first, "claims_waiting") > 0);
     idle_await();
     probe_do(scene.probe, "CONFIG SET maxmemory 0");
     scene_pass_ms(15 * SECOND_MS);
@@ -356,7 +364,6 @@ START_TEST(test_grant_arrives_in_the_next_period)
 }
 END_TEST
 
-/* The next daemon receives the request again before it receives the job's declaration. */
 START_TEST(test_request_for_a_long_week_survives_a_restart)
 {
     scene_stop_redis();
@@ -386,18 +393,21 @@ START_TEST(test_redis_hangs_until_the_next_period)
     bool is_granted = _i >= COUNT(late_lines);
     go_to("19 00:59:20");
     jump_to(parse_time("19 00:59:30") - 300);
+    scene_stop_clock();
     scene_stop_redis();
     struct command *line = start_line(first, late_lines[_i % COUNT(late_lines)]);
     AWAIT(stat_of(first, "claims_waiting") > 0);
     if (is_granted) {
         command_suspend(line);
+        scene_continue_redis();
+        job_await_state(second, "job", "running");
     }
     scene_pass_ms(310);
     ck_assert(is_granted || stat_of(first, "claims_waiting") == 0);
     scene_continue_redis();
-    job_await_state(second, "job", is_granted ? "running" : "new");
+    scene_follow_waits();
     command_signal(line, SIGCONT);
-    job_expect_end(line, 69, PERIOD_OVER);
+    job_expect_end(line, 69, is_granted ? PERIOD_OVER : "rlock: cannot acquire \"job\": *\n");
     job_await_state(second, "job", is_granted ? "failed" : "new");
     expect_next_period_runs();
 }
@@ -431,22 +441,12 @@ static const struct {
     {"--once-per 1m --at-least 65s" JOB, "--once-per 1m -w 1m" JOB, "19 00:01:00"},
 };
 
-/* Expects a line to wait for a lease that has 5 seconds left, and then to run. */
-static void expect_run_after_expiry(const char *words)
-{
-    int64_t n_refused = stat_of(second, "request_errors");
-    struct command *line = start_line(second, words);
-    AWAIT(stat_of(second, "request_errors") >= n_refused + 2 || command_is_readable(line));
-    scene_pass_ms(4 * SECOND_MS);
-    expect_run(line);
-}
-
 START_TEST(test_old_cooldown_does_not_cost_a_late_start)
 {
     expect_run(start_line(first, old_cooldowns[_i].earlier));
     job_await_state(second, "job", "ok");
     go_to(old_cooldowns[_i].start);
-    expect_run_after_expiry(old_cooldowns[_i].words);
+    expect_run(start_line(second, old_cooldowns[_i].words));
 }
 END_TEST
 
@@ -470,7 +470,7 @@ START_TEST(test_lease_of_a_dead_host_does_not_cost_a_start)
     expect_skip(start_line(second, old_leases[_i].words)); /* the job still works */
     kill_daemon(first);
     probe_do(scene.probe, "PEXPIRE job 5000");
-    expect_run_after_expiry(old_leases[_i].words);
+    expect_run(start_line(second, old_leases[_i].words));
     restart_daemon(first);
     command_close_input(earlier);
     (void)command_wait(earlier);
@@ -497,7 +497,7 @@ START_TEST(test_crashed_run_is_repeated_after_its_rest)
     client_close(client);
     job_await_state(second, "job", "unfinished");
     AWAIT(probe_ttl_ms(scene.probe, "job") <= 5 * SECOND_MS);
-    expect_run_after_expiry(HOURLY " --on-success" JOB);
+    expect_run(start_line(second, HOURLY " --on-success" JOB));
     rlockd_free(host);
 }
 END_TEST
@@ -518,9 +518,7 @@ END_TEST
 START_TEST(test_cooldown_of_the_last_period_is_waited_out)
 {
     expect_run(start_line(first, "-n --at-least 2s" JOB));
-    struct command *line = start_line(second, "--once-per 1h" JOB);
-    AWAIT(stat_of(second, "request_errors") > 0);
-    expect_run(line);
+    expect_run(start_line(second, "--once-per 1h" JOB));
 
     go_to("19 01:10:00");
     expect_run(start_line(first, "-n --at-least 50s" JOB));
@@ -568,7 +566,7 @@ START_TEST(test_standby_runs_only_after_a_failure)
     struct command *winner = start_long_job(first, STANDBY LONG_JOB);
     struct command *standby = start_standby(STANDBY JOB);
     end_long_job(winner, _i == 0 ? 0 : 3);
-    expect_end(standby, 0, _i == 0 ? "" : "ran\n");
+    expect_end(standby, _i == 0 ? 1 : 0, _i == 0 ? "" : "ran\n");
     expect_skip(start_line(first, STANDBY JOB));
 }
 END_TEST
@@ -621,7 +619,7 @@ static void interrupt_redis(void)
 {
     redis_server_kill(scene.redis);
     scene_pass_ms(5 * MINUTE_MS);
-    await_retries(second);
+    AWAIT(stat_of(second, "claims_waiting") > 0);
     redis_server_restart(scene.redis);
 }
 
@@ -671,7 +669,7 @@ START_TEST(test_standby_ends_with_the_period)
     go_to("20 01:00:00");
     command_signal(standby, SIGCONT);
     command_expect(standby, "skipping the command");
-    ck_assert_int_eq(command_wait(standby), 0);
+    ck_assert_int_eq(command_wait(standby), 1);
     expect_run(start_line(second, STANDBY JOB));
 }
 END_TEST
@@ -690,7 +688,7 @@ START_TEST(test_standby_skips_if_the_period_ends_during_an_attempt)
     jump_to(parse_time("19 23:59:31"));
     rlockd_signal(second, SIGCONT);
     command_expect(standby, "skipping the command");
-    ck_assert_int_eq(command_wait(standby), 0);
+    ck_assert_int_eq(command_wait(standby), 1);
     expect_run(start_line(second, STANDBY JOB));
 }
 END_TEST
@@ -705,7 +703,7 @@ static const struct {
     {"-E 7 --once-per 1d" JOB, 7, "cannot acquire \"job\": released"},
     {"--once-per 1d -E 1" JOB, 1, "cannot acquire \"job\": released"},
     {"--once-per 1d -w forever -E 7" JOB, 7, "cannot acquire \"job\": released"},
-    {"--once-per 1d --verbose" JOB, 0,
+    {"--once-per 1d --verbose" JOB, 1,
      "rlock: skipping the command; the next period of --once-per 1d begins at 2026-10-19 23:59:30"},
 };
 
@@ -718,10 +716,10 @@ START_TEST(test_skip_is_reported_on_request)
 }
 END_TEST
 
-START_TEST(test_background_process_does_not_keep_the_lock)
+START_TEST(test_background_process_does_not_keep_the_lock_with_o)
 {
     struct command *line =
-        start_line(first, "--once-per 1d job sh -c 'exec 3<&0; cat <&3 & echo ran'");
+        start_line(first, "--once-per 1d -o job sh -c 'exec 3<&0; cat <&3 & echo ran'");
     AWAIT(stat_of(first, "unlocks") == 1);
     command_close_input(line);
     expect_run(line);
@@ -767,7 +765,7 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_loop_test(tcase, test_standby_survives_an_outage, 0, 2 * COUNT(interruptions));
     tcase_add_test(tcase, test_standby_ends_with_the_period);
     tcase_add_loop_test(tcase, test_skip_is_reported_on_request, 0, COUNT(skips));
-    tcase_add_test(tcase, test_background_process_does_not_keep_the_lock);
+    tcase_add_test(tcase, test_background_process_does_not_keep_the_lock_with_o);
     tcase_add_test(tcase, test_nested);
     suite_add_tcase(suite, tcase);
 

@@ -215,7 +215,7 @@ static const struct {
 static void expect_one_success(void)
 {
     job_await_state(other, "job", "ok");
-    job_expect_end(job_start_line(other, "rlock run " DAILY " job echo again"), 0, "");
+    job_expect_end(job_start_line(other, "rlock run " DAILY " job echo again"), 1, "");
 }
 
 static const struct {

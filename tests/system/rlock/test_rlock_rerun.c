@@ -59,7 +59,7 @@ static void fail_job(void)
 
 static void expect_skip(void)
 {
-    job_expect_end(job_start_line(second, WORK " 2>/dev/null"), 0, "");
+    job_expect_end(job_start_line(second, WORK " 2>/dev/null"), 1, "");
 }
 
 /* Exactly one further start runs the job. */
@@ -154,7 +154,7 @@ static const struct {
     {"redis.call('RENAME', KEYS[1], 'late') redis.call('RENAME', 'running', KEYS[1])",
      "RENAME late " RECORDS},
     {"local value = redis.call('GET', 'job') redis.call('RENAME', 'job', 'late') "
-     "redis.call('SET', 'job', string.sub(value, #'rlockd:resting/' + 1), 'PX', 600000)",
+     "redis.call('SET', 'job', string.match(value, '^rlockd:resting/(.*) '), 'PX', 600000)",
      "RENAME late job"},
 };
 
@@ -335,7 +335,7 @@ START_TEST(test_unfinished_run_without_a_cooldown_is_reported)
 {
     kill_rlock("--once-per 1d --on-success");
     AWAIT(!probe_has(scene.probe, "job"));
-    job_expect_end(job_start_line(second, END), 1, MIGHT_WORK "rlock: the key is free; *");
+    job_expect_end(job_start_line(second, END), 1, MIGHT_WORK FORCE("*[0-9] "));
 }
 END_TEST
 

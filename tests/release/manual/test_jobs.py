@@ -53,6 +53,18 @@ class JobStage(Stage):
         """Without logger, which would hide the output and the exit status."""
         return self.as_in_cron(crontab_line.split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0])
 
+    def expect_skip(self, host, command, is_again=False):
+        """A skip is silent, unless its host has already started the job on that day."""
+        output = host.run(command, status=1)
+        if is_again:
+            self.assertIn("already started", output)
+        else:
+            self.assertEqual(output, "")
+
+    def administer(self, name):
+        self.provide("sudo", 'exec "$@"')
+        self.two.run(example(name))
+
     def await_state(self, key, state):
         def has_state():
             jobs = json.loads(self.two.run(f"rlock jobs --json {key} 2>/dev/null || true"))["jobs"]
@@ -73,9 +85,9 @@ class TestScheduledJob(JobStage):
         command = self.command_of(example("cron"))
         first = self.one.start(self.command_of(example("first-cron")))
         self.expect_line(first, "backup --all")
-        self.assertEqual(self.two.run(command), "")
+        self.expect_skip(self.two, command)
         self.finish(first)
-        self.assertEqual(self.two.run(command), "", "a late host has run the job again")
+        self.expect_skip(self.two, command, is_again=True)
         self.await_state("backup", "ok")
         prompt, printed = example("cron-jobs").split("\n", 1)
         particulars = re.compile(rf"\b\d[\d.hms]*[hms]\b|web2|{re.escape(socket.gethostname())}")
@@ -87,11 +99,11 @@ class TestScheduledJob(JobStage):
         command = self.command_of(example("cron").replace("/usr/local/bin/", ""))
         self.one.run(command, status=127)
         self.await_state("backup", "failed")
-        self.assertIn("exit=127", self.two.run(self.command_of(example("cron-alert"))))
+        self.assertIn("exit=127", self.two.run(self.command_of(example("cron-alert")), 1))
 
     def test_the_alert_sees_a_missed_night_whenever_the_last_success_was(self):
         start = int(example("cron").split()[1])
-        overdue = int(re.search(r"--overdue (\d+)h", example("cron"))[1])
+        overdue = int(re.search(r"--overdue (\d+)h", example("cron-test"))[1])
         hours = [int(hour) for hour in example("cron-alert").split()[1].split(",")]
         checks = [24 * day + hour for day in range(3) for hour in hours]
         for success in range(start, 24):
@@ -101,11 +113,11 @@ class TestScheduledJob(JobStage):
     def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
         job = self.command_of(example("cron"))
         alert = self.command_of(example("cron-alert"))
-        self.assertIn("no record", self.two.run(alert))
+        self.assertIn("no jobs", self.two.run(alert, status=1))
         self.provide("backup", "exit 3")
         self.one.run(job, status=3)
         self.await_state("backup", "failed")
-        self.assertIn("exit=3", self.two.run(alert))
+        self.assertIn("exit=3", self.two.run(alert, status=1))
         self.one.run("rlock force-unlock backup")
         self.one.await_free("backup")
         self.provide("backup", "exit 0")
@@ -114,7 +126,7 @@ class TestScheduledJob(JobStage):
         self.assertEqual(self.two.run(alert), "")
         self.redis.kill()
         self.redis.wait()
-        self.assertIn("Redis", self.two.run(alert))
+        self.assertIn("Redis", self.two.run(alert, status=69))
 
     def test_cron_has_an_alert_to_mail_on_a_host_that_is_alone(self):
         alert = self.command_of(example("cron-alert"))
@@ -128,7 +140,8 @@ class TestScheduledJob(JobStage):
         ]:
             host = Host(self, name, redis_url, configuration)
             host.run(self.command_of(example("cron")))
-            wait_until(lambda: cause in host.start(alert).communicate()[0])
+            wait_until(lambda: "rlock doctor" in host.start(alert).communicate()[0])
+            wait_until(lambda: cause in host.start("rlock doctor").communicate()[0])
         self.await_state("backup", "ok")
         self.assertEqual(self.two.run(alert), "", "these hosts might be staging")
 
@@ -151,7 +164,7 @@ class TestScheduledJob(JobStage):
         self.finish(first, status=3)
         self.assertIn("started", self.finish(standby))
         self.await_state("backup", "ok")
-        self.assertEqual(self.one.run(command), "")
+        self.expect_skip(self.one, command)
 
     def test_the_new_pod_of_a_cronjob_waits_for_the_old_one_and_a_skip_says_why(self):
         """`make kubernetes` has the real drain."""
@@ -168,7 +181,7 @@ class TestScheduledJob(JobStage):
         self.finish(old)
         self.assertIn("started", self.finish(new))
         self.await_state("backup", "ok")
-        self.assertIn("it has already run", self.one.run(command))
+        self.assertIn("it has already run", self.one.run(command, status=1))
 
     def test_only_a_failed_job_is_retried(self):
         command = self.command_of(example("cron-retry"))
@@ -178,16 +191,16 @@ class TestScheduledJob(JobStage):
         self.two.await_free("backup")
         self.provide_job("backup")
         self.assertEqual(self.two.run(command), "backup --all\n")
-        self.assertEqual(self.one.run(command), "")
+        self.expect_skip(self.one, command)
 
-    def test_each_schedule_runs_once_and_is_not_blocked_by_a_helper_of_the_job(self):
-        self.provide("backup", "echo ran; exec 3<&0; cat <&3 &")
+    def test_each_schedule_runs_once_and_is_not_blocked_by_a_server_of_the_job(self):
+        self.provide("backup", "echo ran; setsid -f cat")
         for line in self.scheduled_commands():
             job = self.one.start(line)
             self.assertEqual(job.wait(), 0)
             self.assertEqual(self.one.inspect("backup")["state"], "resting")
             self.assertEqual(self.finish(job), "ran\n")
-            self.assertEqual(self.two.run(line), "")
+            self.expect_skip(self.two, line.replace(" run ", " run -q "))
             self.one.run("rlock force-unlock backup")
             self.one.await_free("backup")
 
@@ -211,7 +224,7 @@ class TestScheduledJob(JobStage):
         rerun = example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/")
         self.assertRegex(self.two.run(rerun), "ended its cooldown.*\nbackup --all\n$")
         self.await_state("backup", "ok")
-        self.assertEqual(self.one.run(self.command_of(example("cron"))), "")
+        self.expect_skip(self.one, self.command_of(example("cron")), is_again=True)
 
     def test_a_rerun_that_is_typed_twice_leaves_the_first_one_alone(self):
         self.provide("backup", "exit 3")
@@ -230,17 +243,15 @@ class TestScheduledJob(JobStage):
 
     def test_a_paused_job_is_skipped_becomes_overdue_and_resumes(self):
         self.provide_job("backup")
-        line = self.command_of(example("cron")).replace("26h", "1s")
-        pause = self.two.start("exec " + example("cron-pause"))
-        wait_until(lambda: self.two.inspect("backup")["state"] == "held")
-        output = self.one.run(line)
-        self.assertIn('skipping the job "backup", although it is due', output)
-        self.assertIn(f"held by pid {pause.pid} ", output)
-        self.assertIn("storage maintenance", self.two.run("rlock show backup"))
+        line = self.command_of(example("cron"))
+        test = self.as_in_cron(example("cron-test"))
+        self.one.run(test)
+        self.administer("cron-pause")
+        self.await_state("backup", "paused")
+        for start in [line, test.replace("26h", "1s")]:
+            self.assertIn("--resume", self.one.run(start, status=1))
         self.await_state("backup", "overdue")
-        pause.terminate()
-        self.finish(pause)
-        self.one.await_free("backup")
+        self.administer("cron-resume")
         self.assertEqual(self.one.run(line), "backup --all\n")
 
     def test_a_pause_lets_a_run_complete_and_precedes_the_next_one(self):
@@ -248,22 +259,19 @@ class TestScheduledJob(JobStage):
         line = self.command_of(example("cron"))
         run = self.one.start(line)
         self.expect_line(run, "backup --all")
-        self.two.start("exec " + example("cron-pause"))
-        self.two.await_waiters("backup", 1)
+        self.administer("cron-pause")
         self.finish(run)
-        self.await_state("backup", "ok")
+        self.await_state("backup", "paused")
         self.one.run("rlock end-cooldown backup")  # as the end of the period does
-        self.assertEqual(self.one.run(line), "")
+        self.assertIn("--resume", self.two.run(line, status=1))
 
     def test_a_pause_that_ends_within_the_cooldown_repeats_nothing(self):
         self.provide_job("backup")
         line = self.command_of(example("cron"))
         self.assertEqual(self.one.run(line), "backup --all\n")
-        pause = self.two.start("exec " + example("cron-pause"))
-        self.two.await_waiters("backup", 1)
-        pause.terminate()
-        self.finish(pause, 128 + signal.SIGTERM)
-        self.assertEqual(self.one.run(line), "")
+        self.administer("cron-pause")
+        self.administer("cron-resume")
+        self.expect_skip(self.two, line)
 
     def test_the_protected_logger_outlives_a_cleanup(self):
         self.provide(
@@ -293,7 +301,7 @@ class TestScheduledJob(JobStage):
         worker = self.one.start(command)
         self.expect_line(worker, "worker")
         self.assertEqual([self.one.run(command), self.two.run(command)], ["", ""])
-        self.assertEqual(json.loads(self.two.run("rlock jobs --json"))["jobs"], [])
+        self.assertEqual(json.loads(self.two.run("rlock jobs --json 2>/dev/null", 1))["jobs"], [])
         states = [host.inspect("worker")["state"] for host in [self.one, self.two]]
         self.assertEqual(states, ["held", "elsewhere"])
         os.killpg(worker.pid, signal.SIGKILL)
@@ -317,7 +325,7 @@ class TestScheduledJob(JobStage):
         self.one.await_free("db")
         self.await_state("import", "ok")
         self.await_state("vacuum", "ok")
-        self.assertEqual(self.one.run(nightly), "")
+        self.expect_skip(self.one, nightly)
 
     def test_an_application_runs_it_once_and_a_failed_run_is_repeated_by_hand(self):
         code = REPLICA.format(example("application-job"))
@@ -331,7 +339,7 @@ class TestScheduledJob(JobStage):
         self.assertEqual(self.two.run(replica), "backup --all\n")
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(replica), "")
-        self.assertEqual(self.one.run(self.command_of(example("cron"))), "")
+        self.expect_skip(self.one, self.command_of(example("cron")), is_again=True)
 
     def application_with_button(self, prelude=""):
         """Returns the commands for a tick and for a press of the button."""
@@ -399,7 +407,8 @@ class TestScript(JobStage):
         self.assertEqual(path.read_text().splitlines() if path.exists() else [], notices)
 
     def test_all_steps_run_on_one_host(self):
-        self.assertEqual([self.one.run(self.command), self.two.run(self.command)], ["", ""])
+        self.assertEqual(self.one.run(self.command), "")
+        self.expect_skip(self.two, self.command)
         self.expect_outcome("ok", 1, ["backup: exit 0"])
         self.assertEqual(self.one.run("zcat shop/dumps/????-??-??.gz"), "rows\n")
 

@@ -89,6 +89,18 @@ START_TEST(jobs_wait_out_outages)
 }
 END_TEST
 
+START_TEST(starts_of_jobs_are_forbidden)
+{
+    char *summary = run_sim("-s 57995306750000008");
+    const char *line = strstr(summary, "\njobs: ");
+    int n_forbidden = 0;
+    ck_assert_ptr_nonnull(line);
+    ck_assert_int_eq(sscanf(line, " jobs: %*d waited out an outage, and %d", &n_forbidden), 1);
+    ck_assert_int_gt(n_forbidden, 0);
+    free(summary);
+}
+END_TEST
+
 /* Worlds that are aimed at the recovery. */
 static const char *const ordeals[] = {
     "-s 90000000000000000", /* semaphores */
@@ -149,6 +161,7 @@ Suite *test_sim_suite(void)
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
     tcase_add_test(tcase, windows_narrow_during_the_faults);
     tcase_add_test(tcase, jobs_wait_out_outages);
+    tcase_add_test(tcase, starts_of_jobs_are_forbidden);
     tcase_add_loop_test(tcase, holders_live_through_a_data_loss_and_are_judged, 0,
                         sizeof(ordeals) / sizeof(ordeals[0]));
     suite_add_tcase(suite, tcase);

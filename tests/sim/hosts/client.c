@@ -271,6 +271,8 @@ struct ev_claim slot_draw_claim(struct slot *slot)
         claim.terms.at_least_ms = slot_draw_rest_ms(slot);
     }
     claim.terms.tells_wanted = claim.from.request_id % 2 == 0;
+    /* The method `job` can declare any lock to be the run of a job. */
+    claim.needs_consent = plan->has_consent && dice_chance(dice, 300);
     return claim;
 }
 

@@ -33,9 +33,11 @@ static void oracle_on_tick(void *ctx)
     oracle_note_links(oracle);
     oracle_note_returns(oracle);
     oracle_follow_moves(oracle);
+    oracle_follow_deleted_rests(oracle);
     oracle_judge_overlaps(oracle);
     oracle_judge_leases(oracle);
     oracle_judge_job_expiries(oracle);
+    oracle_judge_unused_leases(oracle);
     oracle_judge_kept(oracle);
     oracle_judge_idle(oracle);
     world_at(oracle->world, &oracle->tick, oracle->world->now_us + ORACLE_TICK_US);

@@ -30,6 +30,7 @@
  *     release      keys that no client of the host wants are deleted in Redis, unless they linger
  *     rest         a key stays locked for at_least_ms, and for rest_after_loss
  *     jobs         a job waits out an outage or a leftover; its key expires with its period
+ *     consent      a job is granted only with it; a start without a grant leaves no cooldown
  *     stall        a probe gets an unused key within the longest stall that the manual states
  *     roll call    no replica answers one, even if it accepts writes
  *     evictions    they restart no recovery, and begin one only 10 s after the end of the last
@@ -72,6 +73,7 @@ const struct excuses *oracle_excuses(const struct oracle *oracle); /* of this wo
 /* The daemon: what it reads, what it writes, its end, its pauses. */
 void oracle_read(struct oracle *oracle, struct host *host, const struct event *event);
 void oracle_wrote(struct oracle *oracle, struct host *host, const struct effect *effect);
+void oracle_reserved(struct oracle *oracle, const struct fx_notice *reserved);
 /* The daemon has written all immediate effects of the event. */
 void oracle_stepped(struct oracle *oracle, const struct host *host, const struct event *event);
 /* The first is called while the daemon's core still exists, the second afterwards. */

@@ -57,7 +57,9 @@ size_t oracle_count_waiting(const struct oracle *oracle, uint64_t session_id)
 {
     size_t n_waiting = 0;
     for (size_t i = 0; i < oracle->n_asks; i++) {
-        n_waiting += oracle->asks[i].kind == EV_CLAIM && oracle->asks[i].session_id == session_id;
+        const struct ask *ask = &oracle->asks[i];
+        n_waiting +=
+            ask->kind == EV_CLAIM && ask->session_id == session_id && !ask_is_reserved(ask);
     }
     return n_waiting;
 }
@@ -84,7 +86,7 @@ static bool oracle_is_over_named_limit(const struct oracle *oracle, const struct
         if (other->key == ask->key) {
             return false;
         }
-        if (!other->is_one_of_two && !is_waited_for[other->key]) {
+        if (!other->is_one_of_two && !ask_is_reserved(other) && !is_waited_for[other->key]) {
             is_waited_for[other->key] = true;
             n_keys++;
         }
@@ -95,6 +97,7 @@ static bool oracle_is_over_named_limit(const struct oracle *oracle, const struct
 static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const struct ev_claim *claim)
 {
     ask->terms = claim->terms;
+    ask->needs_consent = claim->needs_consent;
     ask->user_id = claim->from.user_id;
     ask->was_wanted = oracle_is_wanted_at_all(oracle, ask->key);
     ask->quiet_us = ask->asked_at_us - oracle->touched_at_us[ask->key];
@@ -224,6 +227,10 @@ void oracle_read(struct oracle *oracle, struct host *host, const struct event *e
     oracle_daemon_of(oracle, host);
     oracle->answer = event->kind == EV_OUTCOME ? event->outcome.answer : 0;
     oracle->answered_lease_id = event->kind == EV_OUTCOME ? event->outcome.lease_id : 0;
+    if (event->kind == EV_CONSENT) {
+        oracle_read_consent(oracle, &event->consent);
+        return;
+    }
     if (event_has_request(event) && event->from.lock_id != 0 &&
         oracle_read_named(oracle, host, event)) {
         return;

@@ -31,15 +31,16 @@ static void oracle_note_force(struct oracle *oracle, const struct sim_call *call
     if (strchr(call->reply.items[ITEM_TYPE].text, ' ') == NULL) {
         world_judge(oracle->world, "force: %s was another program's key", client_key_name(key));
     }
-    if (call->reply.items[ITEM_DONE].integer == DONE_DELETED) {
-        int64_t for_us = oracle_bound_us(oracle);
-        if (oracle->world->plan.is_gentle) { /* it was a rest, which can outlast every lease */
-            for_us += call->reply.items[ITEM_REMAINING_MS].integer * 1000;
-        }
-        oracle->deleted_until_us[key] =
-            oracle_later(oracle->deleted_until_us[key], oracle->world->now_us + for_us);
-        oracle->ends[key].at_ms = 0; /* if a recovery restores the key, it shortens nothing */
+    if (call->reply.items[ITEM_DONE].integer != DONE_DELETED) {
+        return;
     }
+    if (oracle->world->plan.is_gentle) {
+        oracle_note_deleted_rest(oracle, key, call->reply.items[ITEM_TYPE].text,
+                                 call->reply.items[ITEM_REMAINING_MS].integer);
+    } else {
+        oracle->deleted_until_us[key] = oracle->world->now_us + oracle_bound_us(oracle);
+    }
+    oracle->ends[key].at_ms = 0; /* if a recovery restores the key, it shortens nothing */
 }
 
 /* Older data can have a value that `restore` does not replace: that of another program or, with

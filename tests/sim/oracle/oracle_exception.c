@@ -55,6 +55,7 @@ void oracle_except(struct oracle *oracle, int key, enum exception exception)
     period->began_at_us = now_us;
     period->until_us = oracle_later(period->until_us, now_us + oracle_bound_us(oracle));
     oracle->rests[key].exception = exception;
+    oracle->rests[key].replicated_until_us = 0;
 }
 
 void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,

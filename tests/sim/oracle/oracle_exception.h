@@ -10,10 +10,12 @@
  * the late one must lose. Only where the daemons cannot know which holder is the late one does an
  * exception apply to every lease of a key.
  *
- * A long lease must survive a failover to a replica that has confirmed it. A daemon that restarts
- * does not restore the rest of a holder without a session that had not unlocked. If the daemons
- * cannot restore a key reliably, the exception lasts for one ttl, and covers permits above the
- * limit while their leases last.
+ * A long lease must survive a failover to a replica that has confirmed it, and so must a long
+ * cooldown that was requested with the lock. A daemon that restarts does not restore the rest of a
+ * holder without a session that had not unlocked. A daemon that has missed the forced end of its
+ * rest is excused for restoring it only until it has reconnected. If the daemons cannot restore a
+ * key reliably, the exception lasts for one ttl, and covers permits above the limit while their
+ * leases last.
  */
 
 #include <stdbool.h>

@@ -48,7 +48,7 @@ static int64_t oracle_remaining_ms(const struct oracle *oracle, const struct mod
     return entry->expire_at_ms - sim_server_wall_us(oracle->world->server) / 1000;
 }
 
-static bool entry_is_resting(const struct model_entry *entry)
+bool entry_is_resting(const struct model_entry *entry)
 {
     return strstr(entry->value, "resting/") != NULL;
 }
@@ -259,6 +259,19 @@ static void oracle_judge_skip(struct oracle *oracle, const struct ask *ask)
     }
 }
 
+/* A job that has its key loses it like any holder, also before the grant is reported. A key is
+ * reserved only while 40% of the ttl are left, and is given up shortly before that time ends. */
+static bool oracle_may_have_lost_reserved(const struct oracle *oracle, const struct ask *ask)
+{
+    const struct daemon_note *daemon = oracle->current[ask->host->idx];
+    if (!ask_is_reserved(ask)) {
+        return false;
+    }
+    return host_now_ms(ask->host) - ask->reserved_at_ms >= ask->terms.ttl_ms / 3 ||
+           oracle_lease_exception(oracle, daemon, ask->key) != EXCEPTION_NONE ||
+           oracle_exception_since(oracle, ask->key, ask->asked_at_us) != EXCEPTION_NONE;
+}
+
 void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum refusal refusal)
 {
     const struct terms *terms = &ask->terms;
@@ -268,13 +281,16 @@ void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum 
         oracle_judge_skip(oracle, ask);
     }
     if (refusal == REFUSED_UNAVAILABLE && waited_ms < bound_ms &&
-        oracle->answer != ANSWER_REFUSED) {
+        oracle->answer != ANSWER_REFUSED && !oracle_may_have_lost_reserved(oracle, ask)) {
         world_judge(oracle->world, "jobs: #%" PRIu64 " fails after %" PRId64 " of %" PRId64 " ms",
                     ask->request_id, waited_ms, bound_ms);
     }
-    if (waited_ms > bound_ms + GRACE_MS &&
+    if (waited_ms > oracle_later(bound_ms, ask_consent_wait_ms(ask)) + GRACE_MS &&
         !oracle_has_paused(oracle, ask->host, ask->asked_at_ms)) {
         world_judge(oracle->world, "jobs: #%" PRIu64 " has waited for too long", ask->request_id);
+    }
+    if (ask_is_reserved(ask)) {
+        waited_ms = ask->reserved_at_ms - ask->asked_at_ms;
     }
     oracle->world->tally.n_late_jobs += refusal == 0 && waited_ms > terms->attempt_timeout_ms;
 }

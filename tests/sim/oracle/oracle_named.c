@@ -365,5 +365,8 @@ void oracle_stepped(struct oracle *oracle, const struct host *host, const struct
         world_judge(oracle->world, "named: the unlock #%" PRIu64 " does not end lock %" PRIu64,
                     due->request_id, due->lock_id);
     }
+    if (event->kind == EV_CONSENT) {
+        oracle_judge_forbidden(oracle);
+    }
     oracle->due = (struct due){0};
 }

@@ -9,6 +9,10 @@
 #include "tests/sim/oracle/oracle_state.h"
 
 #include <inttypes.h>
+#include <string.h>
+
+/* A daemon that reaches its master for this long has the answer to a repeated release. */
+enum { NOTICE_MS = 2 * REPEAT_MS };
 
 static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon, int key,
                               int64_t at_least_us)
@@ -28,12 +32,82 @@ bool oracle_has_cut_rest(const struct oracle *oracle, int key)
     return oracle->world->now_us < rest->cut_until_us && !rest->cut_daemon->host->is_dead;
 }
 
+void oracle_note_deleted_rest(struct oracle *oracle, int key, const char *holders,
+                              int64_t remaining_ms)
+{
+    const struct world *world = oracle->world;
+    for (int i = 0; i < world->plan.n_hosts; i++) {
+        struct deleted_rest *rest = &oracle->deleted_rests[i][key];
+        int64_t until_us = world->now_us + remaining_ms * 1000 + oracle_bound_us(oracle);
+        if (strstr(holders, world->hosts[i].instance_name) != NULL) {
+            *rest = (struct deleted_rest){.deleted_at_us = world->now_us,
+                                          .until_us = oracle_later(rest->until_us, until_us)};
+        }
+    }
+}
+
+/* A daemon checks its rests whenever it has subscribed anew. After a data loss, it cannot tell a
+ * deleted rest from a lost one. */
+static bool oracle_must_have_noticed(const struct oracle *oracle, const struct host *host, int key)
+{
+    int64_t deleted_at_us = oracle->deleted_rests[host->idx][key].deleted_at_us;
+    int64_t since_us =
+        oracle_later(host->subscription.opened_at_us, oracle_reaches_since_us(oracle, host));
+    return host->subscription.opened_at_us > deleted_at_us &&
+           since_us < oracle->world->now_us - NOTICE_MS * 1000 &&
+           oracle->masters[oracle_master_of(oracle, key)].lost_at_us < deleted_at_us &&
+           !oracle_is_in_doubt(oracle, key);
+}
+
+void oracle_follow_deleted_rests(struct oracle *oracle)
+{
+    const struct world *world = oracle->world;
+    for (int i = 0; i < world->plan.n_hosts; i++) {
+        for (int key = 0; key < world->plan.n_keys; key++) {
+            struct deleted_rest *rest = &oracle->deleted_rests[i][key];
+            if (world->now_us < rest->until_us &&
+                oracle_must_have_noticed(oracle, &world->hosts[i], key)) {
+                *rest = (struct deleted_rest){.is_noticed = true};
+            }
+        }
+    }
+}
+
+bool oracle_has_deleted_rest(const struct oracle *oracle, int key)
+{
+    for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
+        if (oracle->world->now_us < oracle->deleted_rests[i][key].until_us) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Until when a replica must have confirmed the rest of this grant; 0: not at all. */
+static int64_t oracle_replicated_until_us(const struct oracle *oracle, const struct ask *granted,
+                                          int64_t rest_ms)
+{
+    int64_t acquired_at_us =
+        oracle->current[granted->host->idx]->leases[granted->key].acquired_at_us;
+    if (!oracle_is_long(oracle, rest_ms) || oracle->lost_anything_at_us >= acquired_at_us ||
+        oracle_exception_since(oracle, granted->key, acquired_at_us) != EXCEPTION_NONE) {
+        return 0;
+    }
+    /* Only a job's cooldown has the same end in the acquire as at the grant. */
+    bool is_job = ask_cooldown_end_ms(granted) != 0;
+    return (is_job ? oracle->world->now_us : acquired_at_us) + rest_ms * 990;
+}
+
 void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
 {
     struct rest *rest = &oracle->rests[granted->key];
     int64_t now_us = oracle->world->now_us;
     if (now_us + GRACE_MS * 1000 < rest->at_least_us) {
         enum exception exception = oracle_rest_exception(oracle, granted->key);
+        if (exception == EXCEPTION_LOST_REST &&
+            now_us + GRACE_MS * 1000 < rest->replicated_until_us) {
+            exception = EXCEPTION_NONE;
+        }
         if (exception == EXCEPTION_NONE) { /* the grant can be on a lease that Redis has lost */
             const struct daemon_note *granter = oracle_daemon_of(oracle, granted->host);
             exception = oracle_lease_exception(oracle, granter, granted->key);
@@ -47,6 +121,8 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
         rest->cut_daemon = rest->daemon;
     }
     rest->at_least_us = 0; /* the rest has ended for later requests, too */
+    rest->replicated_until_us = 0;
+    oracle->deleted_rests[granted->host->idx][granted->key].is_noticed = false;
     if (granted->terms.at_least_ms > 0) {
         int64_t rest_ms = granted->terms.at_least_ms;
         if (ask_cooldown_end_ms(granted) != 0) {
@@ -55,6 +131,7 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
         oracle_begin_rest(oracle, oracle_daemon_of(oracle, granted->host), granted->key,
                           now_us + rest_ms * 990);
         rest->is_requested = true;
+        rest->replicated_until_us = oracle_replicated_until_us(oracle, granted, rest_ms);
         rest->at_most_us = oracle_later(rest->at_most_us, now_us + rest_ms * 1010);
     }
 }

@@ -40,7 +40,7 @@ static bool oracle_is_rival(const struct oracle *oracle, const struct ask *ask,
                             const struct ask *granted)
 {
     return ask->kind == EV_CLAIM && ask->key == granted->key && ask->host != granted->host &&
-           ask->terms.wait_ms != 0 && !ask->is_one_of_two &&
+           ask->terms.wait_ms != 0 && !ask->is_one_of_two && !ask_is_reserved(ask) &&
            ask->asked_at_us > oracle_fair_since_us(oracle) &&
            !oracle_has_paused(oracle, ask->host, ask->asked_at_ms);
 }
@@ -184,9 +184,10 @@ static bool oracle_is_taken(struct oracle *oracle, int key)
     if (oracle->rests[key].at_most_us > world->now_us) {
         return true;
     }
-    /* it may be held until another key of the request is there */
+    /* it may be held until another key of the request is there, or the consent */
     for (size_t i = 0; i < oracle->n_asks; i++) {
-        if (oracle->asks[i].is_one_of_two && oracle->asks[i].key == key) {
+        const struct ask *ask = &oracle->asks[i];
+        if ((ask->is_one_of_two || ask_is_reserved(ask)) && ask->key == key) {
             return true;
         }
     }
@@ -315,7 +316,7 @@ static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *t
     int64_t since_us = oracle_later(ask->asked_at_us, tenure->ttl_asked_at_us);
     bool is_own = ask->session_id == tenure->session_id && ask->lock_id == tenure->lock_id;
     if (ask->kind != EV_CLAIM || ask->key != tenure->key || is_own || ask->terms.wait_ms == 0 ||
-        ask->is_one_of_two || ask->is_over_limit) {
+        ask->is_one_of_two || ask_is_reserved(ask) || ask->is_over_limit) {
         return false;
     }
     if (!is_here) { /* the message takes a moment, and a claim may wait for others of its host */

@@ -24,14 +24,26 @@ static void oracle_judge_order(struct oracle *oracle, const struct ask *granted)
 {
     for (size_t i = 0; i < oracle->n_asks; i++) {
         const struct ask *ask = &oracle->asks[i];
+        /* A reservation is reported at the end of its step, after the grants that share the key. */
+        bool might_be_reserved =
+            ask_is_reserved(ask) || (ask->needs_consent && ask->terms.limit != 0);
         if (ask->kind == EV_CLAIM && ask->host == granted->host && ask->key == granted->key &&
-            !ask->is_one_of_two && !granted->is_one_of_two && ask->seq < granted->seq) {
+            !ask->is_one_of_two && !granted->is_one_of_two && !might_be_reserved &&
+            ask->seq < granted->seq) {
             world_judge(oracle->world,
                         "order: request #%" PRIu64 " is granted before #%" PRIu64
                         ", which asked for %s earlier",
                         granted->request_id, ask->request_id, client_key_name(ask->key));
         }
     }
+}
+
+void oracle_judge_turn(struct oracle *oracle, const struct ask *served)
+{
+    oracle_judge_order(oracle, served);
+    oracle_judge_arrival(oracle, served);
+    oracle_judge_turns(oracle, served);
+    oracle_judge_recall(oracle, served);
 }
 
 #define REVOKED "rlockd:resting " /* the mark of a force_unlock, see lua/parts/value.lua */
@@ -140,12 +152,12 @@ static void oracle_granted(struct oracle *oracle, const struct ask *ask,
 {
     struct host *host = ask->host;
     int64_t now_ms = host_now_ms(host);
-    oracle_judge_order(oracle, ask);
+    oracle_judge_consent(oracle, ask);
     oracle_judge_resting(oracle, ask);
     oracle_note_job_grant(oracle, ask, reply);
-    oracle_judge_arrival(oracle, ask);
-    oracle_judge_turns(oracle, ask);
-    oracle_judge_recall(oracle, ask);
+    if (!ask_is_reserved(ask)) {
+        oracle_judge_turn(oracle, ask);
+    }
     oracle_judge_fence(oracle, ask, reply->fence);
     oracle_judge_promise(oracle, host, ask->key, reply->valid_until_ms);
     oracle_judge_granted_time(oracle, ask, reply);
@@ -268,7 +280,8 @@ static void oracle_judge_waited(struct oracle *oracle, const struct ask *ask, en
                     ask->request_id);
     }
     if (ask->kind == EV_CLAIM && terms->wait_ms > 0 && !has_paused &&
-        waited_ms > oracle_longest_wait_ms(oracle, ask) + GRACE_MS) {
+        waited_ms > oracle_longest_wait_ms(oracle, ask) + GRACE_MS &&
+        waited_ms > ask_consent_wait_ms(ask) + GRACE_MS) {
         world_judge(oracle->world, "answers: #%" PRIu64 " waited longer than it was willing to",
                     ask->request_id);
     }
@@ -520,7 +533,8 @@ static void oracle_answered(struct oracle *oracle, struct host *host, enum effec
     }
     oracle_note_haste(oracle, &ask);
     oracle_judge_waited(oracle, &ask, kind, reply);
-    if (ask.terms.outage_wait_ms != 0) {
+    bool lacks_consent = kind == FX_REFUSED && oracle_judge_unconsented(oracle, &ask, reply);
+    if (ask.terms.outage_wait_ms != 0 && !lacks_consent) {
         oracle_judge_job_answer(oracle, &ask, kind == FX_REFUSED ? reply->refusal : 0);
     }
     if (kind == FX_GRANTED) {
@@ -534,7 +548,7 @@ static void oracle_answered(struct oracle *oracle, struct host *host, enum effec
         oracle_unlocked(oracle, &ask, reply);
     } else if (kind == FX_FORCED) {
         oracle_except(oracle, ask.key, EXCEPTION_FORCED);
-    } else if (kind == FX_REFUSED) {
+    } else if (kind == FX_REFUSED && !lacks_consent) {
         oracle_refused(oracle, &ask, reply);
     } else if (kind == FX_REFRESHED) {
         oracle_refreshed(oracle, &ask, reply);

@@ -10,6 +10,9 @@
  * grow, and that each request has one answer. At the end Redis answers and all holders unlock; then
  * no request may be left without an answer, and no state may be left over.
  *
+ * Some requests need consent, and must not be granted without it. The answers arrive at any time,
+ * also twice, and after their reservation has ended.
+ *
  * If the input begins with NAMED_MARK, one more peer makes half of the requests. It has a named
  * session with three lock ids, which it repeats and reuses at will. Each id counts as a holder.
  */
@@ -63,7 +66,9 @@ struct world {
     uint64_t claim_ids[N_HOLDERS];      /* the request that a named claim will answer, or has */
     int64_t limits[N_REQUESTS];         /* of the claim */
     int64_t n_permits[N_REQUESTS];
-    int64_t n_held[N_KEYS][N_HOLDERS]; /* permits */
+    bool needs_consent[N_REQUESTS];
+    struct ev_consent reservations[N_KEYS][N_HOLDERS]; /* the last one; fence 0: none */
+    int64_t n_held[N_KEYS][N_HOLDERS];                 /* permits */
     int64_t last_fence[N_KEYS];
     int64_t fence_before[N_KEYS];      /* those who hold a key together have theirs in any order */
     int64_t limit[N_KEYS];             /* of those who hold it */
@@ -131,6 +136,33 @@ static void world_grant(struct world *world, const struct fx_reply *reply, const
     world->n_held[key][holder] = n_permits;
 }
 
+static void world_take_reservation(struct world *world, const struct fx_notice *reserved)
+{
+    int key = key_index(reserved->key, reserved->key_len);
+    int who = world_find(world, reserved->session_id, reserved->lock_id);
+    world->reservations[key][who] = (struct ev_consent){
+        .from = {.session_id = reserved->session_id,
+                 .lock_id = reserved->lock_id,
+                 .key = key_names[key],
+                 .key_len = reserved->key_len},
+        .fence = reserved->fence,
+    };
+}
+
+/* The reservation of a lock names its last key. */
+static void world_check_consent(const struct world *world, const struct fx_reply *granted)
+{
+    struct fx_grant last = {
+        .key = granted->key, .key_len = granted->key_len, .fence = granted->fence};
+    if (granted->n_grants > 0) {
+        last = granted->grants[granted->n_grants - 1];
+    }
+    const struct ev_consent *consent =
+        &world
+             ->reservations[key_index(last.key, last.key_len)][world->holders[granted->request_id]];
+    assert(consent->fence == last.fence && consent->answer == CONSENT_GIVEN);
+}
+
 static void world_take_reply(struct world *world, const struct effect *effect)
 {
     const struct fx_reply *reply = &effect->reply;
@@ -142,6 +174,9 @@ static void world_take_reply(struct world *world, const struct effect *effect)
     }
     world->n_answers[reply->request_id]++;
     assert(world->n_answers[reply->request_id] <= 1 + world->n_more_answers[reply->request_id]);
+    if (effect->kind == FX_GRANTED && world->needs_consent[reply->request_id]) {
+        world_check_consent(world, reply);
+    }
     if (effect->kind == FX_REPEATED) {
         int holder = world->holders[reply->request_id];
         assert(world->fences[key_index(reply->key, reply->key_len)][holder] == reply->fence);
@@ -195,6 +230,9 @@ static void world_take(struct world *world, const struct effect *effect)
         break;
     case FX_ROLL_CALL:
         world->must_answer = true;
+        break;
+    case FX_RESERVED:
+        world_take_reservation(world, &effect->notice);
         break;
     case FX_JOURNAL:
     case FX_LEAVE:
@@ -285,6 +323,9 @@ static void world_claim_by_id(struct world *world, struct ev_claim *claim, uint8
     uint64_t id = claim->from.request_id;
     int who = world->holders[id];
     uint64_t earlier_id = world->claim_ids[who];
+    if (world->asked_by[earlier_id] != 0 && world->n_answers[earlier_id] == 0) {
+        world->needs_consent[id] = world->needs_consent[earlier_id];
+    }
     claim->must_exist = how % 7 == 0;
     claim->only_repeats = how % 11 == 0;
     for (int key = 0; key < N_KEYS; key++) {
@@ -307,7 +348,8 @@ static void terms_make_job(struct terms *terms)
 }
 
 /* Of the kinds 0 to 20 a third each is exclusive, shared and for two at a time. Of these, half take
- * the place of both. Half of the tries of the kinds 6 and 9 are scheduled jobs. */
+ * the place of both. Half of the tries of the kinds 6 and 9 are scheduled jobs. These need consent,
+ * and so do the kinds 12 to 16. */
 static void world_claim(struct world *world, struct ev_request from, int key, int kind, uint8_t how)
 {
     static const int64_t limits[] = {0, FOREVER, 2};
@@ -336,9 +378,11 @@ static void world_claim(struct world *world, struct ev_request from, int key, in
     if ((kind == 6 || kind == 9) && claim.terms.wait_ms == 0 && how & 8) {
         terms_make_job(&claim.terms);
     }
+    claim.needs_consent = claim.terms.once_per_ms != 0 || (kind >= 12 && kind <= 16);
     if (kind >= 15) {
         world_add_key(&claim, &names, key);
     }
+    world->needs_consent[from.request_id] = claim.needs_consent;
     world->limits[from.request_id] = claim.terms.limit;
     world->n_permits[from.request_id] = claim.terms.permits > 0 ? claim.terms.permits : 1;
     if (from.lock_id != 0) {
@@ -430,6 +474,15 @@ static void world_answer(struct world *world, int which, uint8_t how)
     world_step(world, (struct event){.kind = EV_OUTCOME, .outcome = outcome});
 }
 
+static void world_consent(struct world *world, int who, int key, enum consent answer)
+{
+    struct ev_consent *consent = &world->reservations[key][who];
+    if (consent->fence != 0) {
+        consent->answer = answer;
+        world_step(world, (struct event){.kind = EV_CONSENT, .consent = *consent});
+    }
+}
+
 /* Messages of other hosts, true or not; an operator's changes of lingering; the state of the link.
  */
 static void world_hear(struct world *world, const struct ev_request *from, uint8_t how)
@@ -512,6 +565,9 @@ static void world_event(struct world *world, const uint8_t *bytes)
             world_step(world, (struct event){
                                   .kind = EV_FORCE,
                                   .force = {.from = from, .any_type = how & 1, .now = how & 2}});
+        } else if (how >= 120 && how < 180) {
+            world_consent(world, who, key,
+                          how % 2 == 0 ? CONSENT_GIVEN : how % 3 + CONSENT_HAS_RUN);
         } else {
             world_hear(world, &from, how);
         }
@@ -559,6 +615,7 @@ static void world_end(struct world *world)
         }
         for (int i = 0; i < N_KEYS * N_HOLDERS; i++) {
             int key = i / N_HOLDERS, who = i % N_HOLDERS;
+            world_consent(world, who, key, CONSENT_GIVEN);
             if (world->fences[key][who] != 0) {
                 world_unlock(world, world_request(world, who, key_names[key]), key, 0);
             }

@@ -15,7 +15,7 @@ import socket
 import subprocess
 import time
 from pathlib import Path
-from typing import Iterator
+from typing import Any, Iterator, NamedTuple
 
 from finding import Finding
 
@@ -25,6 +25,7 @@ HOUR = 60 * MINUTE
 DAY = 24 * HOUR
 NEVER = 2**62
 
+PROMPT_MS = 250  # a start counts for the period that contains its tick and this time
 REJOIN_MS = 3 * SECOND  # the longest wait of a daemon for its entry on Redis's list
 
 # The only limit in real time: a server that needs longer for one step hangs.
@@ -32,6 +33,17 @@ PATIENCE_SECONDS = 120
 
 PAGE_BYTES = 65536  # at least the size of struct clock_page
 NS_PER_MS = 1_000_000
+
+
+def period_lead_ms(once_per_ms: int) -> int:
+    """Each period of a job begins this much early."""
+    return min(once_per_ms // 2, 30 * SECOND)
+
+
+class Period(NamedTuple):
+    once_per_ms: int
+    begin: int
+    end: int
 
 
 class Clock:
@@ -61,10 +73,20 @@ class Clock:
         """Whether a daemon that has slept might still be missing from Redis's list at that time."""
         return at <= self.woke_at + REJOIN_MS
 
-    def period_end(self, once_per_ms: int, at: int) -> int:
-        """Returns the end of a job's period in UTC. Each period begins a little early."""
-        lead_ms = min(once_per_ms // 2, 30 * SECOND)
-        return at + once_per_ms - (self.booted_at + at + lead_ms) % once_per_ms
+    def period_of_tick(self, once_per_ms: int, tick_at: int, utc_offset_ms: int = 0) -> Period:
+        at = tick_at + PROMPT_MS
+        local_ms = self.booted_at + at + utc_offset_ms
+        begin = at - (local_ms + period_lead_ms(once_per_ms)) % once_per_ms
+        return Period(once_per_ms, begin, begin + once_per_ms)
+
+    def period_of_start(self, job: dict[str, Any], sent_at: int) -> Period:
+        """Returns the period for the parameter `job` of a lock. The daemons' zone is UTC."""
+        tick = job.get("tick", {})
+        tick_at = tick["at_ms"] - self.booted_at if tick else sent_at
+        if "period_left_ms" not in tick:
+            return self.period_of_tick(job["once_per_ms"], tick_at)
+        begin, end = tick_at - tick["period_past_ms"], tick_at + tick["period_left_ms"]
+        return Period(job["once_per_ms"], begin, end)
 
 
 class Process:

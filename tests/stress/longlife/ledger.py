@@ -57,6 +57,7 @@ class Ledger:
             renewed_until=grant["valid_until_ms"],
             lock_id=request.id if request.has_lock_id else None,
             job=request.params.get("job"),
+            period=request.period,
         )
         if request.ungranted_round < self.round - 1:  # the reply was delayed
             hold.may_be_forced = hold.is_doubtful = key.forced_at >= granted_at
@@ -68,7 +69,7 @@ class Ledger:
         fence = max(hold.fence, key.past.fences.get(hold.kind, 0))
         key.past = Past({**key.past.fences, hold.kind: fence}, key.past.rests_until)
         self.rest(hold, request.params.get("at_least_ms", 0))
-        self.rest_job(hold, request.sent_at, exit_status=None)
+        self.rest_job(hold, exit_status=None)
         key.holds.append(hold)
         if hold.client is not None:
             expect(key.name not in client.holds, f"{client} is granted {key.name} twice")
@@ -116,10 +117,10 @@ class Ledger:
         if at_least_ms > 0 and not hold.may_be_forced:
             key.past = key.past._replace(rests_until=max(key.past.rests_until, until))
 
-    def rest_job(self, hold: Hold, at: int, exit_status: int | None) -> None:
-        """The key of a job stays locked until the end of the period that contains `at`."""
+    def rest_job(self, hold: Hold, exit_status: int | None) -> None:
+        """The key of a job stays locked until the end of its period."""
         if hold.job and (exit_status == 0 or not hold.job.get("on_success")):
-            self.rest(hold, self._clock.period_end(hold.job["once_per_ms"], at) - hold.granted_at)
+            self.rest(hold, hold.period.end - hold.granted_at)
 
     def force(self, key: Key) -> None:
         key.forced_at = self._clock.now

@@ -11,6 +11,7 @@ from traces import expect_as_new, find_traces
 from use_jobs import UseJobs
 from use_locks import UseLocks
 from use_queries import UseQueries
+from use_schedules import UseSchedules
 from use_sessions import UseSessions
 from world import World
 
@@ -32,6 +33,7 @@ class Life:
             self._operate,
             self._sessions,
             self._jobs,
+            UseSchedules(world, dice, self._operate, self._jobs),
             BusyJobs(world, dice, self._operate),
             UseLocks(world, dice),
             UseQueries(world, dice),

@@ -5,9 +5,10 @@ No check depends on the machine's speed.
 
 Clients use every method and parameter at random, and the test fails if one is never used. They run
 as seven users if the test runs as root. The daemons are reloaded, replaced, restarted and killed.
-The test does not disturb the locks in Redis or the connections to it; `make soak` and
-`make failovers` do. An assertion, a sanitizer's report or a leak is a finding. The other checks are
-in oracle.py, progress.py, ledger.py, sessions.py, audit.py, job_ledger.py and traces.py."""
+The test deletes the records and cooldowns of jobs, but does not disturb held locks in Redis or the
+connections to it; `make soak` and `make failovers` do. An assertion, a sanitizer's report or a leak
+is a finding. The other checks are in oracle.py, progress.py, ledger.py, sessions.py, audit.py,
+job_ledger.py, use_schedules.py and traces.py."""
 
 import argparse
 import os

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-from clock import NEVER
+from clock import NEVER, Period
 from connection import Connection, Owner
 from servers import Daemon
 
@@ -88,6 +88,7 @@ class Hold:
     renewed_until: int  # a daemon that renews in time has extended the lease at least this far
     lock_id: int | None = None  # in a named session
     job: Json | None = None  # that parameter of its request
+    period: Period | None = None  # of that job
     listed_until: int = 0  # after its end: until when `inspect` can still show it
     blocks_until: int = 0  # after `lost`: others must wait until this time, or for its unlock
     is_forced: bool = False  # force_unlock came after the grant
@@ -139,6 +140,7 @@ class Request:
     ttl: int = 0
     max_hold: int = NEVER
     attempt_ends_at: int = NEVER  # the earliest timeout of an attempt that counts for the request
+    period: Period | None = None  # with the parameter `job`
     ungranted_round: int = 0
     ungranted_at: int = 0
     pasts: list[Past] = field(default_factory=list)  # of `keys` at that moment
@@ -174,6 +176,10 @@ class Request:
         if self.reply is None or "error" not in self.reply:
             return None
         return self.reply["error"]["data"]["reason"]
+
+    @property
+    def why(self) -> str | None:
+        return self.reply["error"]["data"].get("why") if self.error else None
 
 
 class State(Enum):

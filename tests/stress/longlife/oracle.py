@@ -13,8 +13,7 @@ from model import Client, Hold, Json, Key, Request, State
 from sessions import Sessions
 
 VALID_PART = 0.9  # a renewal is valid for the ttl less the drift margin, so at least for this part
-PROMPT_TICK_MS = 250  # a younger tick can count for the next period
-JOB_METHODS = ("job", "end_job", "jobs", "forget_job")
+JOB_METHODS = ("job", "end_job", "jobs", "forget_job", "pause_job")
 
 
 def is_administrator(client: Client) -> bool:
@@ -92,6 +91,8 @@ class Oracle:
         request.max_hold = or_never(params.get("max_hold_ms", options["lock.max_hold"]))
         if request.method == "lock" and "job" not in params:
             request.due_at += or_never(params.get("wait_ms", options["lock.wait"]))
+        if "job" in params:
+            request.period = self._clock.period_of_start(params["job"], request.sent_at)
         self._note_ungranted(request, self.ledger.round - 1)
         self._share_attempts(request)
         request.client.longest_ttl = max(request.client.longest_ttl, request.ttl)
@@ -246,12 +247,7 @@ class Oracle:
 
     def has_outlived_period(self, request: Request) -> bool:
         """Whether the request is for a job whose tick was made in a period that has ended."""
-        job, clock = request.params.get("job"), self._clock
-        if job is None:
-            return False
-        tick_at = job["tick"]["at_ms"] - clock.booted_at if "tick" in job else request.sent_at
-        ends_at = max(clock.period_end(job["once_per_ms"], tick_at), tick_at + PROMPT_TICK_MS)
-        return clock.now >= ends_at
+        return request.period is not None and self._clock.now >= request.period.end
 
     def _judge_refusal(self, request: Request) -> None:
         client = request.client
@@ -290,7 +286,7 @@ class Oracle:
                 hold.key.may_run_out(self._clock.now)
             else:
                 self.ledger.rest(hold, request.params.get("at_least_ms", 0))
-                self.ledger.rest_job(hold, hold.granted_at, request.params.get("exit_status"))
+                self.ledger.rest_job(hold, request.params.get("exit_status"))
             if hold in hold.key.holds:
                 self.ledger.end(hold)
 

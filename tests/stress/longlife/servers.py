@@ -24,6 +24,10 @@ DURATIONS = {
 }
 
 
+def _quote(key: str) -> str:
+    return '"' + "".join(f"\\x{byte:02x}" for byte in key.encode()) + '"'
+
+
 class Redis:
     def __init__(self, clock: Clock, directory: Path) -> None:
         self.path = directory / "redis.sock"
@@ -43,8 +47,10 @@ class Redis:
 
     def locked_ms(self, key: str) -> int:
         """Returns how long the key stays locked if no daemon touches it."""
-        escaped = "".join(f"\\x{byte:02x}" for byte in key.encode())
-        return max(self.call(f'PTTL "{escaped}"'), 0)
+        return max(self.call(f"PTTL {_quote(key)}"), 0)
+
+    def delete(self, key: str) -> None:
+        self.call(f"DEL {_quote(key)}")
 
     def last_commands(self) -> list[str]:
         return [" ".join(entry[3]) for entry in reversed(self.call("SLOWLOG GET -1"))]

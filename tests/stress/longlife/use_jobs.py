@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Steps that run, list and forget scheduled jobs, and compare their records with job_ledger.py.
+"""Steps that run, pause and forget scheduled jobs, and compare their records with job_ledger.py.
 
-No other step uses these keys. Their records last for the whole life, so they pass through all
-reloads, replacements, restarts and crashes.
+Only these steps and those of use_schedules.py use these keys. Their records last for the whole
+life, so they pass through all reloads, replacements, restarts and crashes.
 
 Both daemons must report each record and its metrics exactly, and only to users who may lock its
 key. They must write the records back after the test has deleted them, and drop them in time. A lock
@@ -28,13 +28,17 @@ from traces import job_tables
 from use_sessions import UseSessions
 from world import World
 
-WEEK_MS = 7 * DAY  # the maximum of at_least_ms
 TTL_MIN_MS = 20 * SECOND  # the lease survives the time that a daemon needs to stop
 OVERDUE_MAX_MS = 399 * DAY  # so a job expires before one that is forgotten later
 UNUSED_MAX_MS = 60 * DAY  # less than KEPT_MS by more than a period can last
 JOB_WAIT_MS = 3 * MINUTE  # how long a library lets the start of a job wait
+LEFTOVER_WAIT_MS = 4 * SECOND  # less than LATE_MS of progress.py
 EVENTS_MAX = 3  # during one run
 PERIODS_MS = [10 * SECOND, 5 * MINUTE, HOUR, 4 * HOUR]  # a cooldown ends within the idle day
+
+
+def _finds_key_locked(request: Request) -> bool:
+    return request.error == "held" and request.why is None
 
 
 class UseJobs(Steps):
@@ -42,8 +46,8 @@ class UseJobs(Steps):
         super().__init__(world, dice)
         self._operate = operate
         self._sessions = UseSessions(world, dice)
-        self._keys = {name: Key(name, "exclusive", limit=2) for name in JOB_KEYS}
-        self._records = {name: Record(name) for name in JOB_KEYS}
+        self.keys = {name: Key(name, "exclusive", limit=2) for name in JOB_KEYS}
+        self.records = {name: Record(name) for name in JOB_KEYS}
         self._used_at: dict[tuple[str, Daemon], int] = {}  # each daemon has its own copy
 
     def weights(self) -> dict[Step, float]:
@@ -53,6 +57,7 @@ class UseJobs(Steps):
             self.fail_start: 0.5,
             self.forget_job: 0.3,
             self.lose_jobs: 0.2,
+            self.pause_job: 0.4,
         }
 
     @property
@@ -63,7 +68,7 @@ class UseJobs(Steps):
     # Reading.
 
     def list_jobs(self) -> None:
-        self._check(self.any_client())
+        self.check(self.any_client())
 
     def _may_lock(self, client: Client, name: str) -> bool:
         is_private = name == PRIVATE_JOB_KEY and "acl.allow" in client.daemon.options
@@ -72,15 +77,25 @@ class UseJobs(Steps):
     def _compare(self, client: Client, jobs: list[Json], names: list[str]) -> None:
         now = self.world.clock.now
         names = [name for name in sorted(names) if self._may_lock(client, name)]
-        expected = [job for name in names for job in self._records[name].describe(now)]
         for job in jobs:
             job.get("last_run", {}).pop("host", None)
+            record = self.records[job["key"]]
+            if record.unsure_ms and "learned" in job:
+                record.unsure_ms = job["overdue_ms"]
+            if now - job["last_request_ms_ago"] in record.earlier_requests:
+                job["last_request_ms_ago"] = now - record.requested_at
+        records = [self.records[name] for name in names]
+        expected = [job for record in records for job in record.describe(now, client.daemon)]
         jobs = sorted(jobs, key=lambda job: job["key"])
         expect(jobs == expected, f"{client} gets the jobs {jobs} instead of {expected}")
 
-    def _check(self, client: Client) -> None:
-        world, name = self.world, self.dice.choice(JOB_KEYS)
-        self._compare(client, world.ask(client, "jobs", key=name)["jobs"], [name])
+    def read(self, client: Client, name: str) -> None:
+        """The daemon remembers the record if it has started that job."""
+        self._compare(client, self.world.ask(client, "jobs", key=name)["jobs"], [name])
+
+    def check(self, client: Client) -> None:
+        world = self.world
+        self.read(client, self.dice.choice(JOB_KEYS))
         page = world.ask(client, "jobs", **self.dice.some(0.3, **{"from": 1}))
         expect("next" not in page, f"{len(JOB_KEYS)} jobs need a second page")
         self._compare(client, page["jobs"], JOB_KEYS)
@@ -90,7 +105,7 @@ class UseJobs(Steps):
         found = sorted((json.loads(key), metric, float(value)) for metric, key, value in lines)
         expected = sorted(
             (name, metric, value)
-            for name, record in self._records.items()
+            for name, record in self.records.items()
             for metric, value in record.metrics(world.clock.now, world.clock.booted_at).items()
             if self._may_lock(client, name)
         )
@@ -99,7 +114,7 @@ class UseJobs(Steps):
     def _check_elsewhere(self, daemon: Daemon) -> None:
         (other,) = [each for each in self.world.daemons if each is not daemon]
         client = self.world.new_client(other, self.any_uid())
-        self._check(client)
+        self.check(client)
         self.world.hang_up(client)
 
     # Changing.
@@ -116,14 +131,14 @@ class UseJobs(Steps):
         if method == "job":
             record.request(now, params.get("overdue_ms"))
         else:
-            record.forget(now, is_quiet="quiet" in params)
+            record.forget(now, client, is_quiet="quiet" in params)
         if "exit_status" in params:
             record.fail_start(now, params["exit_status"], params["elapsed_ms"])
         self._used_at[record.key, client.daemon] = now
         self._compare(client, request.result["jobs"], [record.key])
         return True
 
-    def _declare(self, client: Client, record: Record) -> bool:
+    def declare(self, client: Client, record: Record) -> bool:
         overdue_ms = self.dice.spread(SECOND + 1, OVERDUE_MAX_MS)
         return self._call(client, "job", record, **self.dice.some(0.4, overdue_ms=overdue_ms))
 
@@ -131,7 +146,7 @@ class UseJobs(Steps):
         """The period of the failed start begins after the last run, or just before it."""
         world, dice = self.world, self.dice
         client = world.new_client(self.any_daemon(), self.any_uid())
-        record = self._records[dice.choice(JOB_KEYS)]
+        record = self.records[dice.choice(JOB_KEYS)]
         elapsed_ms = 0
         if record.run is not None:
             age_ms = world.clock.now - record.run.started_at  # _call() adds a millisecond
@@ -144,35 +159,90 @@ class UseJobs(Steps):
         self._call(client, "forget_job", record, **self.dice.some(0.4, quiet=True))
 
     def forget_job(self) -> None:
-        self._forget(self.any_client(), self._records[self.dice.choice(JOB_KEYS)])
+        self._forget(self.any_client(), self.records[self.dice.choice(JOB_KEYS)])
 
-    def _forget_as_administrator(self, daemon: Daemon, record: Record) -> None:
+    def forget_as_administrator(self, daemon: Daemon, record: Record) -> None:
         client = self.world.new_administrator(daemon)
         self._forget(client, record)
         self.world.hang_up(client)
 
-    def lose_jobs(self) -> None:
-        """Redis loses the records. Each daemon must write its own back when its program starts."""
-        world = self.world
-        if self._operate.spared or not self._used_at:
-            return
+    def pause_job(self) -> None:
+        record = self.records[self.dice.choice(JOB_KEYS)]
         self._operate.start_all()
+        self.set_pause(self.any_client(), record, is_paused=self.dice.chance(0.4))
+
+    def set_pause(self, client: Client, record: Record, is_paused: bool) -> None:
+        world = self.world
+        world.advance(1)
+        request = world.call(client, "pause_job", key=record.key, paused=is_paused)
+        is_allowed = is_administrator(client)
+        expect(request.error == (None if is_allowed else "denied"), f"{request}: {request.error}")
+        if is_allowed:
+            record.is_paused = is_paused if record.first_at else record.is_paused
+            self._note_copy(client.daemon, record)
+            self._compare(client, request.result["jobs"], [record.key])
+
+    def force(self, client: Client, record: Record, only_cooldown: bool) -> Request:
+        """Lets the job run again, unless only_cooldown finds a lease."""
+        world, now = self.world, self.world.clock.now
+        is_free = world.redis.locked_ms(record.key) == 0
+        if only_cooldown:
+            request = self.end_cooldown(client, self.keys[record.key])
+        else:
+            request = world.call(client, "force_unlock", key=record.key)
+        if is_free and now == world.clock.now:
+            error = None if record.done_for_ms(now) else "not_held"
+            expect(request.error == error, f"{request} ends with {request.error}: {record}")
+        if is_free or request.error is None:
+            record.counted = None
+            self._note_copy(client.daemon, record)
+        return request
+
+    def _note_copy(self, daemon: Daemon, record: Record) -> None:
+        """An administrator's daemon keeps a copy of the record that it has changed."""
+        if record.first_at is not None:
+            self._used_at.setdefault((record.key, daemon), record.requested_at)
+
+    def lose_jobs(self) -> None:
+        if not self._operate.spared and self._used_at:
+            self._operate.start_all()
+            self.delete_records()
+            self.write_back()
+
+    def delete_records(self) -> None:
+        world = self.world
+        if self.dice.chance(0.5):
+            self._read_everywhere()
+        else:
+            for record in self.records.values():
+                record.lose_gaps()
         world.note("Redis loses the records of all jobs")
         world.redis.call(f"DEL {job_tables(world.redis)[0]}")
+
+    def _read_everywhere(self) -> None:
+        for daemon in self.world.daemons:
+            client = self.world.new_administrator(daemon)
+            for name in JOB_KEYS:
+                self.read(client, name)
+            self.world.hang_up(client)
+
+    def write_back(self) -> None:
+        """Each daemon must write its records back when its program starts."""
+        world = self.world
         for daemon in self.dice.sample(world.daemons, len(world.daemons)):
-            self._renew_program(daemon)
+            self.renew_program(daemon)
         client = world.new_administrator(self.any_daemon())
         for job in world.ask(client, "jobs")["jobs"]:
             # A daemon does not know that another one has forgotten a job, so it might not know
             # which of its requests was the first one after that.
-            record = self._records[job["key"]]
+            record = self.records[job["key"]]
             first_at = world.clock.now - job["first_request_ms_ago"]
             if record.was_forgotten and record.first_at and first_at > record.first_at:
                 record.first_at = min(first_at, record.requested_at)
-        self._check(client)
+        self.check(client)
         world.hang_up(client)
 
-    def _renew_program(self, daemon: Daemon) -> None:
+    def renew_program(self, daemon: Daemon) -> None:
         if self.dice.chance(0.4):
             self._operate.replace_by_signal(daemon)
         else:
@@ -188,16 +258,14 @@ class UseJobs(Steps):
     def run_job(self) -> None:
         world, dice = self.world, self.dice
         self._operate.start_all()
-        key = self._keys[dice.choice(JOB_KEYS)]
+        key = self.keys[dice.choice(JOB_KEYS)]
         world.ledger.keys[key.name] = key
         daemon = self.any_daemon()
         client = world.new_client(daemon, dice.choice([self.any_uid(), *user_ids(JOB_USER, 1)]))
         client.is_reserved = True
-        record = self._records[key.name]
+        record = self.records[key.name]
         if daemon not in self._operate.spared and dice.chance(0.25):
             self._run_until_crash(client, record)
-        elif dice.chance(0.25):
-            self._run_in_long_week(client, record)
         else:
             self._run(client, record)
         if client.connection is not None:
@@ -208,25 +276,22 @@ class UseJobs(Steps):
 
     def _begin(self, client: Client, record: Record, max_hold_ms: int | None) -> Hold | None:
         world, dice = self.world, self.dice
-        if not self._declare(client, record):
+        if not self.declare(client, record):
             return None
         if client.daemon not in self._operate.spared and dice.chance(0.1):
             self._operate.replace_by_signal(client.daemon)
         terms = dice.choice([{}, {}, {}, {"mode": "shared"}, {"limit": 2}])
         terms |= {"ttl_ms": max(dice.duration(), TTL_MIN_MS), "max_hold_ms": max_hold_ms}
         # The lease of an earlier run might have been left to expire.
-        if not world.call(client, "try_lock", key=record.key, **terms).result:
-            return None
-        hold = client.holds[record.key]
-        record.run = Run(hold.fence, hold.granted_at)
-        return hold
+        self.judge_start(world.call(client, "try_lock", key=record.key, **terms), record)
+        return client.holds.get(record.key)
 
-    def _name_session(self, client: Client) -> None:
+    def name_session(self, client: Client) -> None:
         self.world.ask(client, "hello", name=client.session_name, grace_ms=TTL_MIN_MS)
 
     def _run(self, client: Client, record: Record) -> None:
         world, dice = self.world, self.dice
-        self._name_session(client)
+        self.name_session(client)
         max_hold_ms = dice.randint(SECOND, TTL_MIN_MS // 4) if dice.chance(0.1) else None
         hold = dice.choice([self._begin, self._begin_period])(client, record, max_hold_ms)
         if hold is None:
@@ -262,7 +327,7 @@ class UseJobs(Steps):
             self._restart(daemon)
             self._sessions.come_back(client)
             if not hold.job:
-                self._declare(client, record)
+                self.declare(client, record)
 
     def _end_cooldown_in_vain(self, hold: Hold) -> None:
         administrator = self.world.new_administrator(self.any_daemon())
@@ -294,7 +359,7 @@ class UseJobs(Steps):
             world.advance(1)
             self.say_bye(client)
         else:
-            self._forget_as_administrator(self.any_daemon(), record)
+            self.forget_as_administrator(self.any_daemon(), record)
             world.call(client, "unlock", **hold.target, exit_status=exit_status)
 
     def _any_exit_status(self) -> int:
@@ -320,48 +385,48 @@ class UseJobs(Steps):
             self._report_end(hold, held_ms=held_ms, exit_status=exit_status)
             record.set_result(hold.granted_at + held_ms, exit_status)
 
-    def _run_in_long_week(self, client: Client, record: Record) -> None:
-        """The longest cooldown lasts until the declared end of the period; a shorter one stays."""
-        world, dice = self.world, self.dice
-        self._name_session(client)
-        left_ms = WEEK_MS + dice.randint(HOUR, 3 * HOUR)
-        if not self._call(client, "job", record, left_ms=left_ms):
-            return
-        period_end = record.requested_at + left_ms
-        hold = self._begin(client, record, max_hold_ms=None)
-        if hold is None:
-            return
-        self._disturb(hold, record)
-        if hold.kind.mode != "exclusive":
-            self._end(hold, record)  # such a lock has no cooldown
-            return
-        at_least_ms = dice.choice([WEEK_MS, WEEK_MS, WEEK_MS - 1])
-        record.set_result(world.clock.now, exit_status=0)
-        world.call(client, "unlock", **hold.target, exit_status=0, at_least_ms=at_least_ms)
-        if at_least_ms == WEEK_MS:
-            world.ledger.rest(hold, period_end - hold.granted_at)
-        self._check_cooldown(hold, lease_ms=0)
-        administrator = world.new_administrator(hold.daemon)
-        world.ask(administrator, "force_unlock", key=record.key)
-        world.hang_up(administrator)
-
     # Runs with the parameter `job`.
 
-    def _lock_job(self, client: Client, record: Record, job: Json, **terms: object) -> Request:
+    def lock_job(self, client: Client, record: Record, job: Json, **terms: object) -> Request:
+        """Starts the job, and judges whether it runs."""
+        world = self.world
+        # The test's clock would take thousands of rounds to outwait a long leftover.
+        wait_ms = LEFTOVER_WAIT_MS if world.redis.locked_ms(record.key) else JOB_WAIT_MS
+        request = world.call(client, "lock", key=record.key, job=job, wait_ms=wait_ms, **terms)
+        record.request(request.sent_at, job.get("overdue_ms"), is_skip=not request.result)
+        record.note_start(client.daemon, job, request.period)
+        self._used_at[record.key, client.daemon] = request.sent_at
+        self.judge_start(request, record)
+        if request.result:
+            expect(not world.oracle.has_outlived_period(request), f"{request} is granted too late")
+            if "on_success" not in job:
+                record.counted = record.run
+        else:
+            world.ask(client, "jobs", key=record.key)  # or Redis could lack a new limit for seconds
+        return request
+
+    def judge_start(self, request: Request, record: Record) -> None:
+        """A start that has got the key must run unless the record forbids it."""
+        hold = request.client.holds.get(record.key)
+        if hold is None and request.why is None:
+            return
+        why = record.forbids(hold.granted_at if hold else self.world.clock.now, request.period)
+        expect(
+            request.why == why,
+            f"{request} gets {request.why or 'the lock'} instead of {why or 'the lock'}: {record}",
+        )
+        if hold is not None:
+            record.run = Run(hold.fence, hold.granted_at, request.period)
+
+    def _lock_in_utc(self, client: Client, record: Record, job: Json, **terms: object) -> Request:
+        """Starts the job as a library does, which leaves the period to the daemon."""
         world = self.world
         world.advance(1)
         if self.dice.chance(0.7):
             age_ms = self.dice.choice([0, 0, self.dice.randint(1, JOB_WAIT_MS)])
             at_ms = world.clock.booted_at + world.clock.now - age_ms
             job = job | {"tick": {"at_ms": at_ms, "utc_offset_ms": 0}}
-        request = world.call(client, "lock", key=record.key, job=job, wait_ms=JOB_WAIT_MS, **terms)
-        record.request(request.sent_at, job.get("overdue_ms"))
-        self._used_at[record.key, client.daemon] = request.sent_at
-        if request.result:
-            expect(not world.oracle.has_outlived_period(request), f"{request} is granted too late")
-            hold = client.holds[record.key]
-            record.run = Run(hold.fence, hold.granted_at)
-        return request
+        return self.lock_job(client, record, job, **terms)
 
     def _begin_period(self, client: Client, record: Record, max_hold_ms: int | None) -> Hold | None:
         dice = self.dice
@@ -372,7 +437,7 @@ class UseJobs(Steps):
         terms = {"max_hold_ms": max_hold_ms}
         if client.daemon.options["lease.ttl"] < TTL_MIN_MS or dice.chance(0.2):
             terms["ttl_ms"] = max(dice.duration(), TTL_MIN_MS)
-        self._lock_job(client, record, job, **terms)
+        self._lock_in_utc(client, record, job, **terms)
         return client.holds.get(record.key)
 
     def _check_cooldown(self, hold: Hold, lease_ms: int) -> None:
@@ -390,7 +455,7 @@ class UseJobs(Steps):
         world, key = self.world, hold.key
         client = world.new_administrator(self.any_daemon())
         client.is_reserved = True
-        self._name_session(client)
+        self.name_session(client)
         if key.past.rests_until > world.clock.now:
             self._check_cooldown(hold, lease_ms=0)
             self._try_failing_run(client, record, hold.job)  # the ledger rejects an early grant
@@ -398,24 +463,26 @@ class UseJobs(Steps):
         if left_ms <= 10 * self.dice.pace:
             world.advance(left_ms)
             request = self._try_failing_run(client, record, hold.job)
-            expect(request.error != "held", f"{request} is skipped after the cooldown")
+            expect(not _finds_key_locked(request), f"{request} is skipped after the cooldown")
         elif self.dice.chance(0.5):
             self._rerun(client, record, hold)
         elif self.dice.chance(0.6):
-            world.ask(client, "force_unlock", key=key.name)
+            has_cooldown = key.past.rests_until > world.clock.now
+            request = self.force(client, record, only_cooldown=False)
+            expect(request.error is None or not has_cooldown, f"{request} fails: {request.error}")
         world.hang_up(client)
 
     def _rerun(self, client: Client, record: Record, hold: Hold) -> None:
         has_cooldown = hold.key.past.rests_until > self.world.clock.now
-        request = self.end_cooldown(client, hold.key)
+        request = self.force(client, record, only_cooldown=True)
         if has_cooldown:
             expect(request.error is None, f"{request} does not end the cooldown of {hold}")
             request = self._try_failing_run(client, record, hold.job)
-            expect(request.error != "held", f"{request} is skipped after only_cooldown")
+            expect(not _finds_key_locked(request), f"{request} is skipped after only_cooldown")
 
     def _try_failing_run(self, client: Client, record: Record, job: Json) -> Request:
         job = {name: job[name] for name in job if name != "tick"} | {"on_success": True}
-        request = self._lock_job(client, record, job, ttl_ms=TTL_MIN_MS, max_hold_ms=None)
+        request = self._lock_in_utc(client, record, job, ttl_ms=TTL_MIN_MS, max_hold_ms=None)
         if request.result:
             record.set_result(self.world.clock.now, exit_status=1)
             self.world.ask(client, "unlock", lock=request.id, exit_status=1)
@@ -427,22 +494,22 @@ class UseJobs(Steps):
         """Keeps all records and their copies from expiring before let_expire()."""
         for (name, daemon), used_at in list(self._used_at.items()):
             if self.world.clock.now - used_at > UNUSED_MAX_MS:
-                self._forget_as_administrator(daemon, self._records[name])
+                self.forget_as_administrator(daemon, self.records[name])
 
     def let_expire(self) -> None:
         """Lets so much time pass that Redis and the daemons must have dropped all records."""
         world, daemon = self.world, self.any_daemon()
         world.note("--- all jobs expire")
         record = Record("scheduled/last")
-        self._records[record.key] = record
+        self.records[record.key] = record
         client = world.new_administrator(daemon)
-        self._declare(client, record)
-        expires_at = record.requested_at + (record.overdue_ms or 0) + KEPT_MS
-        self._forget(client, self._records[JOB_KEYS[0]])
+        self.declare(client, record)
+        expires_at = record.requested_at + record.limit_ms() + KEPT_MS
+        self._forget(client, self.records[JOB_KEYS[0]])
         all_expire_at = world.clock.now + FORGOTTEN_KEPT_MS
 
         world.advance(expires_at - 1 - world.clock.now)
-        self._compare(client, world.ask(client, "jobs", key=record.key)["jobs"], [record.key])
+        self.read(client, record.key)
         world.advance(1)
         expect(not world.ask(client, "jobs", key=record.key)["jobs"], f"{record.key} is kept")
         world.hang_up(client)

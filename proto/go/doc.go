@@ -19,7 +19,7 @@
 // [Client.RunJob] runs a scheduled job on one replica in each period. Every replica calls it from
 // its scheduler, here a *cron.Cron of github.com/robfig/cron/v3:
 //
-//	daily := rlock.JobOptions{OncePer: 24 * time.Hour, Overdue: 26 * time.Hour}
+//	daily := rlock.JobOptions{OncePer: 24 * time.Hour}
 //	_, err := scheduler.AddFunc("0 3 * * *", func() {
 //		if _, err := client.RunJob(ctx, "backup", daily, backUp); err != nil {
 //			log.Print("backup: ", err)

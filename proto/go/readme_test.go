@@ -106,7 +106,7 @@ func TestExampleRunsAJobOnce(t *testing.T) {
 		runs++
 		return nil
 	}
-	daily := rlock.JobOptions{OncePer: 24 * time.Hour, Overdue: 26 * time.Hour}
+	daily := rlock.JobOptions{OncePer: 24 * time.Hour}
 	_, err := scheduler.AddFunc("0 3 * * *", func() {
 		if _, err := client.RunJob(ctx, "backup", daily, backUp); err != nil {
 			log.Print("backup: ", err)

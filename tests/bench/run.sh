@@ -19,6 +19,7 @@
 #     local      the other loads with Redis on the same host
 #     pool       --any: how long a freed member is idle, and what waiters cost Redis
 #     running    1,000 running commands, and 900 scheduled jobs; needs an rlock beside OLD
+#     skips      what a skipped job costs Redis; needs valgrind, and an rlock beside OLD
 #     scale      very many connections, locks and hosts; the command; system calls
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. redis-py, node-redlock,
@@ -41,7 +42,7 @@ ms=${MS_EACH:-600}
 leases=${LEASES:-100000}
 hosts=${HOSTS:-1000}
 old=${OLD:-}
-all_groups='paced redis keys languages local pool running scale'
+all_groups='paced redis keys languages local pool running skips scale'
 groups=${ROWS:-$all_groups}
 here=$(dirname "$0")
 server=${RLOCK_TEST_SERVER:-redis-server}
@@ -59,6 +60,8 @@ rivals="direct ${old:+old }rlockd"
 . "$here/pool.sh"
 # shellcheck source=tests/bench/running.sh
 . "$here/running.sh"
+# shellcheck source=tests/bench/skips.sh
+. "$here/skips.sh"
 # shellcheck source=tests/bench/scale.sh
 . "$here/scale.sh"
 
@@ -169,6 +172,11 @@ if wants running; then
     # Redis records at most 900 jobs of one user.
     running '900 running scheduled jobs' 0 900 --once-per 1d
     running '900 running scheduled jobs, with a replica' 1 900 --once-per 1d
+fi
+
+if wants skips; then
+    skips 'A skip of rlock run' command 'value <= 380000'
+    skips 'A skip of a library' library 'value <= 140000'
 fi
 
 if wants scale; then

@@ -113,7 +113,7 @@ class TestScheduledJob(JobStage):
     def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
         job = self.command_of(example("cron"))
         alert = self.command_of(example("cron-alert"))
-        self.assertIn("no jobs", self.two.run(alert, status=1))
+        self.assertIn("no job has a record", self.two.run(alert, status=1))
         self.provide("backup", "exit 3")
         self.one.run(job, status=3)
         self.await_state("backup", "failed")

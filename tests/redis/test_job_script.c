@@ -337,20 +337,21 @@ END_TEST
 
 START_TEST(test_a_damaged_record_is_replaced)
 {
-    static const char *const damaged[] = {"no json",
-                                          "7",
-                                          "{}",
-                                          "{\"expires\":[]}",
-                                          "{\"expires\":9e12,\"first\":\"x\"}",
-                                          "{\"expires\":9e12,\"run\":{}}",
-                                          "{\"expires\":9e12,\"run\":7}",
-                                          "{\"expires\":9e12,\"pause\":\"x\"}",
-                                          "{\"expires\":9e12,\"gaps\":7}",
-                                          "{\"expires\":9e12,\"success\":1,\"gaps\":{}}",
-                                          "{\"expires\":9e12,\"forgotten\":1,\"run\":{\"fence\":"
-                                          "\"1\",\"started\":2,\"counted_at\":[]}}",
-                                          "{\"expires\":9e12,\"requested\":1e300}",
-                                          "{\"expires\":9e12,\"forgotten\":1e300}"};
+    static const char *const damaged[] = {
+        "no json",
+        "7",
+        "{}",
+        "{\"expires\":[]}",
+        "{\"expires\":9e12,\"first\":\"x\"}",
+        "{\"expires\":9e12,\"run\":{}}",
+        "{\"expires\":9e12,\"run\":7}",
+        "{\"expires\":9e12,\"pause\":\"x\"}",
+        "{\"expires\":9e12,\"gaps\":7}",
+        "{\"expires\":9e12,\"success\":1,\"gaps\":{}}",
+        "{\"expires\":9e12,\"run\":{\"fence\":\"1\",\"started\":2,\"counted_at\":[]}}",
+        "{\"expires\":9e12,\"requested\":1e300}",
+        "{\"expires\":9e12,\"forgotten\":1e300}",
+    };
     ck_assert(request("a", 0));
     redisReply *old = expect_list(redisCommand(probe, "ZRANGE jobs 0 0 WITHSCORES"));
     probe_do(probe, "DEL jobs");

@@ -59,12 +59,12 @@ class Records(FleetTest):
         lines = monitor.stop()
         return lines[: max(i for i, line in enumerate(lines) if '"clear ' in line)]
 
-    def test_a_recovery_has_each_job_once(self):
+    def test_a_recovery_has_each_job_from_its_runner_and_two_witnesses(self) -> None:
         """The winner has no lease to restore, and more jobs than one write takes."""
         hosts = self.fleet.add_hosts(N_HOSTS)
         self.tick(hosts[0], job={"once_per_ms": 20 * SECOND, "overdue_ms": HOUR})
         self.fleet.pass_ms(20 * SECOND)
-        self.assertEqual(n_written(self.lose_data()), len(KEYS))
+        self.assertEqual(n_written(self.lose_data()), 3 * len(KEYS))
         self.assertEqual(hosts[1].states(), ALL_OK)
 
     def test_a_recovery_leaves_out_superseded_runs_also_after_a_restart(self):
@@ -77,9 +77,9 @@ class Records(FleetTest):
         self.assertEqual(self.fleet.hosts[0].states(), ALL_OK)
 
     def test_a_job_stays_healthy_if_its_last_host_is_lost_with_the_data(self):
-        """Further skips in the same period do not make the previous run look older."""
+        """The only host that skips is the run's witness, also after further skips."""
         self.take_turns()
-        self.tick(self.fleet.hosts[0], job=DAILY)
+        self.assertEqual(self.fleet.hosts[0].tick(KEYS, **DAILY), len(KEYS))
         for _ in range(3):
             self.fleet.hosts[-1].tick(KEYS, **DAILY)
             self.fleet.pass_ms(RETURN_MS)
@@ -274,7 +274,7 @@ class Skips(FleetTest):
     def test_a_command_needs_four_calls(self):
         for key in "ended", "running":
             monitor = Monitor(self.redis)
-            self.assertEqual(self.fleet.run(self.loser, f"{JOB} {key} false"), (0, ""))
+            self.assertEqual(self.fleet.run(self.loser, f"{JOB} {key} true"), (1, ""))
             calls = self.calls_for(key, monitor)
             self.assertEqual(len(calls), 4, calls)
             self.assertLessEqual(len("".join(calls)), 4000)
@@ -331,7 +331,7 @@ class Commands(FleetTest):
         self.end(winner, 0)
         self.fleet.pass_with_commands(SECOND, STEP_MS)
         self.fleet.await_still(lambda: all(standby.has_ended() for standby in standbys))
-        self.assertEqual([(s.process.returncode, s.output()) for s in standbys], [(0, "")] * 2)
+        self.assertEqual([(s.process.returncode, s.output()) for s in standbys], [(1, "")] * 2)
 
     def test_a_standby_takes_over_from_a_dead_host_after_the_ttl(self):
         hosts = self.fleet.add_hosts(2)

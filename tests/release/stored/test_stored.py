@@ -38,11 +38,20 @@ class Stored(Past):
         if has_cooldown:
             self.assertEqual(host.inspect("cooldown")["state"], "resting")
         if FACTS["has_jobs"]:
-            self.assertEqual(host.run("rlock run -q --once-per 1d nightly -- echo ran"), "")
+            self.assertEqual(host.run("rlock run -qE0 --once-per 1d nightly -- echo ran"), "")
             (job,) = json.loads(host.run("rlock jobs --json nightly", 1))["jobs"]
             self.assertEqual(job["state"], "failed")
             self.assertEqual(job["overdue_ms"], 2 * 86400000)
             self.assertEqual(job["last_run"]["exit_status"], 3)
+        if FACTS.get("has_pauses"):
+            self.expect_records_decide(host)
+
+    def expect_records_decide(self, host: PastHost) -> None:
+        """The records have the period's run, a pause, and the end of a cooldown."""
+        host.run("redis-cli -s redis.sock del nightly")
+        for key in ["nightly", "paused"]:
+            host.run(f"rlock run --once-per 1d {key} -- true", 1)
+        host.run("rlock jobs --resume paused; rlock run --once-per 1d paused -- true")
 
     def expect_daemon_continues(self, host, has_cooldown=True):
         """The daemon has its locks in Redis, and knows all about them."""

@@ -42,16 +42,21 @@ class Writer(Past):
         token = host.run(f"{take} --note 'a note' one 2>/dev/null").strip()
         host.run(f"{take} --shared readers; {take} --limit 1 few")
         fence = host.run("rlock run --at-least 1h cooldown -- printenv RLOCK_FENCE")
-        has_jobs = self.knows(host, "jobs")
+        has_pauses = "--pause" in host.run("rlock jobs --help 2>&1 || true")
+        has_jobs = has_pauses or self.knows(host, "jobs")  # with pauses, an empty list fails
         if has_jobs:
             host.run("rlock run --once-per 1d --overdue 2d nightly -- sh -c 'exit 3'", 3)
             host.run("until rlock jobs nightly | grep -q exit=3; do sleep 0.1; done")
+        if has_pauses:
+            host.run("rlock run --once-per 1d paused -- true; rlock jobs --pause paused")
+            host.run("rlock end-cooldown paused")
         return {
             "token": token,
             "fence_of_one": host.inspect("one")["fence"],
             "fence_of_cooldown": int(fence),
             "has_history": self.knows(host, "history"),
             "has_jobs": has_jobs,
+            "has_pauses": has_pauses,
         }
 
     def find_descriptors(self):

@@ -203,14 +203,17 @@ START_TEST(test_ending)
     }
     expect_ending(run, ending);
 
+    /* Without --on-success, a host's second start suggests that the period is too long. */
+    const char *warning = starts && schedule == PLAIN ? "rlock: this host has already *" : "";
+    scene_pass_ms(1); /* a start at the same instant would count as a retry */
     if (other == NULL) {
         expect_record(ending->state, ending->result);
         AWAIT(!is_repeated || !probe_has(scene.probe, "job"));
         other = job_start_line(second, print_line(schedule, WORK));
     }
-    job_expect_end(other, is_repeated ? 0 : 1, is_repeated ? "worked\n" : "");
+    job_expect_end(other, is_repeated ? 0 : 1, is_repeated ? "worked\n" : warning);
     expect_record(is_repeated ? "ok" : ending->state, is_repeated ? "exit=0" : ending->result);
-    job_expect_end(job_start_line(first, print_line(schedule, WORK)), 1, "");
+    job_expect_end(job_start_line(first, print_line(schedule, WORK)), 1, warning);
 }
 END_TEST
 

@@ -126,7 +126,9 @@ START_TEST(test_another_host_sees_each_result)
                     "backup  ok      42s ago   web1  12s   exit=0  30s ago\n"
                     "report  failed  10s ago   web1  0.0s  exit=3  30s ago\n");
     expect_said(rlock_says(0, "jobs", "--json", "backup", NULL),
-                "\"state\":\"ok\",\"overdue_ms\":93600000,\"first_request_ms_ago\":42000,"
+                "\"state\":\"ok\",\"overdue_ms\":93600000,");
+    expect_said(rlock_says(0, "jobs", "--json", "backup", NULL),
+                "\"first_request_ms_ago\":42000,"
                 "\"last_request_ms_ago\":42000,\"last_success_ms_ago\":30000,");
     expect_said(rlock_says(1, "jobs", "--json", NULL), "\"exit_status\":3}}]}");
     expect_said(rlock_says(1, "jobs", "plain", NULL), "\"plain\" has no record");

@@ -5,9 +5,10 @@
  * usage: RLOCK_BUILD=DIR cron [-n NIGHTS] [-s SEED]
  *
  * Twenty daemons with the default settings run the cron line of daemon/docs/jobs.md, with a
- * fault at that second. Each night, the job must run exactly once, and all lines must exit with 0
- * and print nothing. When the fault is over, one more host starts the line, as if its clock were
- * late. Then `rlock jobs` on another host must report that run as a success.
+ * fault at that second. Each night, the job must run exactly once, no line may print anything, and
+ * each exit status must show whether the line has run the job. When the fault is over, one more
+ * host starts the line, as if its clock were late. Then `rlock jobs` on another host must report
+ * that run as a success, and the alert `rlock jobs --quiet` must be silent.
  *
  * A fifth as many nights are added for a line of a crontab that has --at-least, and as
  * many for standbys. There the winner's job fails or its host dies, and one other host must finish
@@ -29,7 +30,9 @@
 #include <unistd.h>
 
 enum {
-    N_HOSTS = 20,
+    N_PUNCTUAL = 20, /* the hosts whose lines meet the fault */
+    N_HOSTS = N_PUNCTUAL + 1,
+    STATUS_SKIPPED = 1,
     LINE_CAP = 256,
     PAUSE_MS_MAX = 10000,
     DOWN_MS_MAX = 8000, /* for a server that restarts, and for lost replies */
@@ -64,7 +67,7 @@ static struct night {
     char runs_path
         [SCRATCH_PATH_CAP]; /* the job appends the number of its host, unless it is doomed */
     int order[N_HOSTS];     /* the hosts, in the order in which their lines start */
-    struct command *lines[N_HOSTS]; /* in the same order; NULL: its end has been checked */
+    struct command *lines[N_PUNCTUAL]; /* in the same order; NULL: its end has been checked */
     int n_started;
     int run_host;      /* where the job has run, after print_runs() */
     int64_t run_fence; /* the fencing token of that run */
@@ -181,7 +184,23 @@ static void let_first_host_win(void)
     probe_close(probe);
 }
 
-/* Waits for the end of a line. False, after a message: cron would have sent a mail. */
+static bool has_run_on(int host)
+{
+    char line[48];
+    bool has_run = false;
+    FILE *runs = fopen(night.runs_path, "re");
+    if (runs == NULL) {
+        return false;
+    }
+    while (fgets(line, sizeof(line), runs) != NULL) {
+        has_run |= strtol(line, NULL, 10) == host;
+    }
+    (void)fclose(runs);
+    return has_run;
+}
+
+/* Waits for the end of a line. False, after a message: cron would have sent a mail, or the exit
+ * status is wrong. */
 static bool finish_line(struct command *line, int host)
 {
     command_expect_end(line);
@@ -190,17 +209,18 @@ static bool finish_line(struct command *line, int host)
         printf("    host %d has printed: %s", host, line->said);
     }
     int status = command_wait(line);
-    if (status != 0) {
+    int expected = has_run_on(host) || strstr(night.line, " -E 0 ") != NULL ? 0 : STATUS_SKIPPED;
+    if (status != expected) {
         printf("    host %d has exited with %d\n", host, status);
     }
-    return is_silent && status == 0;
+    return is_silent && status == expected;
 }
 
 /* --- faults: each of them starts all lines, and returns when the fault is over ---------------- */
 
 static void outlast_ms(int most_ms)
 {
-    start_lines_up_to(N_HOSTS);
+    start_lines_up_to(N_PUNCTUAL);
     pass_up_to_ms(most_ms);
 }
 
@@ -209,7 +229,7 @@ static void pause_redis(void)
     struct redisContext *probe = probe_open(redis_server_socket(cron.redis));
     start_early_lines();
     probe_do(probe, "CLIENT PAUSE %d", 1 + draw(PAUSE_MS_MAX));
-    start_lines_up_to(N_HOSTS);
+    start_lines_up_to(N_PUNCTUAL);
     probe_do(probe, "PING");
     probe_close(probe);
 }
@@ -268,7 +288,7 @@ static void restart_daemon(int signo)
         break;
     }
     rlockd_signal_busy(host, signo);
-    start_lines_up_to(N_HOSTS);
+    start_lines_up_to(N_PUNCTUAL);
     (void)rlockd_wait(host);
     pass_up_to_ms(DOWN_MS_MAX);
     rlockd_spawn(host, NULL);
@@ -287,7 +307,7 @@ static void kill_daemon(void)
 
 static void await_other_master(int old)
 {
-    start_lines_up_to(N_HOSTS);
+    start_lines_up_to(N_PUNCTUAL);
     int64_t begin_ms = await_now_ms();
     for (int master = old; master < 0 || master == old; master = servers_master()) {
         pause_for_sentinels(begin_ms, "another master");
@@ -320,7 +340,7 @@ static void order_failover(void)
         pause_for_sentinels(begin_ms, "a Sentinel to begin a failover");
     }
     pass_up_to_ms(500);
-    while (night.n_started < N_HOSTS) {
+    while (night.n_started < N_PUNCTUAL) {
         start_lines_up_to(night.n_started + 1);
         pass_up_to_ms(100);
     }
@@ -457,14 +477,23 @@ static bool is_recorded_at(int host)
     return command_wait(jobs) == 0 && is_right;
 }
 
+static bool is_alert_silent_at(int host)
+{
+    struct command *alert = command_start((const char *[]){
+        "rlock", "--socket", cron.hosts[host]->socket_path, "jobs", "--quiet", NULL});
+    command_expect_end(alert);
+    bool is_silent = alert->said_len == 0;
+    return command_wait(alert) == 0 && is_silent;
+}
+
 /* A daemon that has just returned needs a moment to write the record. */
 static bool check_record(void)
 {
     int host = (night.run_host + 1 + draw(N_HOSTS - 1)) % N_HOSTS;
     int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
-    while (!is_recorded_at(host)) {
+    while (!is_recorded_at(host) || !is_alert_silent_at(host)) {
         if (await_now_ms() > end_ms) {
-            printf(" (not recorded)");
+            printf(" (not recorded, or an alert)");
             return false;
         }
         (void)poll(NULL, 0, SENTINEL_POLL_MS);
@@ -479,7 +508,7 @@ static void run_night(const char *line, const struct fault *fault)
     begin_night(line, number);
     int64_t begin_ms = await_now_ms();
     fault->strike();
-    for (int i = 0; i < N_HOSTS; i++) {
+    for (int i = 0; i < N_PUNCTUAL; i++) {
         is_quiet &= night.lines[i] == NULL || finish_line(night.lines[i], night.order[i]);
     }
     printf("night %2d: %-22s %4.1f s:", number, fault->name,
@@ -487,7 +516,7 @@ static void run_night(const char *line, const struct fault *fault)
     /* The late host must not make up for a job that has run nowhere. */
     bool has_run = access(night.runs_path, F_OK) == 0;
     await_calm();
-    int late_host = draw(N_HOSTS);
+    int late_host = night.order[N_PUNCTUAL];
     is_quiet &= finish_line(start_line(late_host), late_host);
     bool is_good = print_runs() == 1 && has_run && is_quiet;
     if (is_good && strstr(line, "--once-per") != NULL) {

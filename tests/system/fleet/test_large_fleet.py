@@ -271,12 +271,12 @@ class Skips(FleetTest):
     def calls_for(self, key, monitor):
         return [call for call in script_calls(monitor.stop()) if key in call]
 
-    def test_a_command_needs_four_calls(self):
+    def test_a_command_needs_three_calls(self) -> None:
         for key in "ended", "running":
             monitor = Monitor(self.redis)
             self.assertEqual(self.fleet.run(self.loser, f"{JOB} {key} true"), (1, ""))
             calls = self.calls_for(key, monitor)
-            self.assertEqual(len(calls), 4, calls)
+            self.assertEqual(len(calls), 3, calls)
             self.assertLessEqual(len("".join(calls)), 4000)
 
     def test_a_library_needs_one_call_and_learns_the_holder(self):

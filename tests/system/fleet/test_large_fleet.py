@@ -259,6 +259,7 @@ class Limits(FleetTest):
 class Skips(FleetTest):
     def setUp(self):
         super().setUp()
+        self.fleet.noon_zone = "UTC"  # as the daemons; another zone's key needs two more attempts
         self.winner, self.loser, *_ = self.fleet.add_hosts(N_HOSTS)
         self.winner.tick(["ended", *KEYS], **DAILY)
         self.winner.call("lock", key="running", job=DAILY, note="at work")

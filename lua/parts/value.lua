@@ -8,8 +8,8 @@
 --                                   programs make the same with SET key value NX PX
 --     rlockd:shared LINE LINE ...   several holders, see holders.lua
 --     rlockd:limit LINE LINE ...
---     rlockd:resting/VALUE LENGTH   no holder, but the key stays locked. LENGTH is the time from the
---                                   grant to the end of the cooldown, or 0 for a rest_after_loss
+--     rlockd:resting/VALUE LENGTH   no holder, but the key stays locked. LENGTH is the time from
+--                                   the grant to the cooldown's end, or 0 for a rest_after_loss
 --     rlockd:resting/VALUE          the same, if that time is not known
 --     rlockd:resting TEXT           a force_unlock waits until the holders in TEXT have stopped
 --

@@ -241,9 +241,8 @@ static const struct {
     {{REPORT("'requested':-9,'pause':3,'is_paused':true"), REPORT("'requested':-9,'pause':2"),
       REPORT("'requested':-1")},
      .is_paused = true},
-    /* --forget cancels a pause and the counted run, also in the report of a later run. */
-    {{REPORT("'requested':-9,'pause':3,'is_paused':true"),
-      REPORT("'forgotten':-5,'forgets_pause':true"),
+    /* --forget cancels the counted run, also in the report of a later run. */
+    {{REPORT("'requested':-9,'pause':3"), REPORT("'forgotten':-5"),
       REPORT("'requested':-2," RUN(2, "'started':-2," COUNTED(1, -8)))},
      .is_paused = false},
 };

@@ -11,6 +11,7 @@
 #include "daemon/clients/jobs/job_reply.h"
 #include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/remote/remote.h"
+#include "daemon/core/state/route.h"
 #include "daemon/core/state/timing.h"
 #include "daemon/redis/job_table.h"
 #include "daemon/redis/survey.h"
@@ -18,6 +19,7 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define JOB_PAUSE_VERSION_MIN "0.9.0"
 
@@ -37,6 +39,61 @@ struct job_pause_read {
 void job_pause_mark_instance(uuid_t instance)
 {
     instance[JOB_PAUSE_MARK_BYTE] = (unsigned char)((instance[JOB_PAUSE_MARK_BYTE] & 0x0f) | 0xc0);
+}
+
+/* --- telling the other hosts ------------------------------------------------------------------ */
+
+static struct job_pause_read *job_pause_new_read(struct client_context *context, const char *key,
+                                                 size_t key_len)
+{
+    struct job_pause_read *read = alloc_zeroed(1, sizeof(*read) + key_len + 1);
+    read->context = context;
+    memcpy(read->key, key, key_len);
+    return read;
+}
+
+static void job_pause_on_announced(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct job_pause_read *read = ctx;
+    (void)text;
+    (void)job_memory_adopt(&read->context->jobs, read->key, geteuid(), value);
+    free(read);
+}
+
+void job_pause_take_question(struct client_context *context, const struct rpc_call *call)
+{
+    const json_t *key = json_object_get(call->params, "key");
+    if (json_is_string(key) && json_string_length(key) <= MESSAGE_KEY_MAX) {
+        struct job_pause_read *read =
+            job_pause_new_read(context, json_string_value(key), json_string_length(key));
+        job_writer_find(context, read->key, job_pause_on_announced, read);
+    }
+    remote_answer(context, call->id, "{}");
+}
+
+/* The change is in Redis, if Redis has accepted it. Nobody waits for the daemons' answers. */
+static void job_pause_on_written(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct job_pause_read *read = ctx;
+    struct client_context *context = read->context;
+    struct request *request = request_find(&context->sessions.requests, read->request_id);
+    (void)value;
+    (void)text;
+    if (request != NULL) {
+        const char *line =
+            route_get(context->broker, job_table_route_id(context->jobs.table))->recovery.known;
+        while (line != NULL && *line != '\0') {
+            char instance[MESSAGE_INSTANCE_LEN + 1];
+            snprintf(instance, sizeof(instance), "%s", line);
+            remote_ask(request->session, /* request= */ NULL, instance, "read_job",
+                       json_pack("{s:s}", "key", read->key), JOB_PAUSE_ASK_MS,
+                       /* on_answer= */ NULL);
+            line = strchrnul(line, '\n');
+            line += *line == '\n';
+        }
+        request_push_job_reader(&context->sessions.requests, request);
+    }
+    free(read);
 }
 
 /* --- the change ------------------------------------------------------------------------------- */
@@ -64,7 +121,9 @@ static void job_pause_change(struct request *request, const char *key,
         job_set_note_change(jobs, job);
         job_memory_plan_look(jobs, job);
     }
-    request_push_job_reader(&context->sessions.requests, request);
+    struct job_pause_read *read = job_pause_new_read(context, key, strlen(key));
+    read->request_id = request->id;
+    job_writer_find(context, key, job_pause_on_written, read);
 }
 
 static void job_pause_on_record(void *ctx, const struct resp_value *value, const char *text)
@@ -79,10 +138,9 @@ static void job_pause_on_record(void *ctx, const struct resp_value *value, const
 
 static void job_pause_read_record(struct request *request)
 {
-    struct job_pause_read *read = alloc_zeroed(1, sizeof(*read) + request->key.len + 1);
-    read->context = client_context_of(request->session);
+    struct job_pause_read *read = job_pause_new_read(client_context_of(request->session),
+                                                     request->key.bytes, request->key.len);
     read->request_id = request->id;
-    memcpy(read->key, request->key.bytes, request->key.len);
     job_writer_find(read->context, read->key, job_pause_on_record, read);
 }
 

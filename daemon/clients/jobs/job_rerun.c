@@ -6,7 +6,9 @@
 #include "daemon/base/clock.h"
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job_memory.h"
+#include "daemon/clients/jobs/job_record.h"
 #include "daemon/clients/jobs/job_writer.h"
+#include "daemon/clients/status/last_error.h"
 #include "daemon/core/state/timing.h"
 
 #include <string.h>
@@ -17,15 +19,13 @@ struct job_rerun {
     uint32_t uid;
     uint64_t request_id; /* 0: nobody waits for a reply */
     job_rerun_reply_fn reply;
-    struct effect effect; /* for `reply` */
-    char key[];           /* NUL-terminated */
+    int64_t cleared_fence; /* which Redis is to store */
+    struct effect effect;  /* for `reply` */
+    char key[];            /* NUL-terminated */
 };
 
-static void job_rerun_finish(void *ctx, const struct resp_value *value, const char *text)
+static void job_rerun_finish(struct job_rerun *rerun)
 {
-    struct job_rerun *rerun = ctx;
-    (void)value;
-    (void)text;
     if (rerun->request_id != 0) {
         struct request *request =
             request_find(&rerun->context->sessions.requests, rerun->request_id);
@@ -34,6 +34,32 @@ static void job_rerun_finish(void *ctx, const struct resp_value *value, const ch
         }
     }
     free(rerun);
+}
+
+/* Whether other hosts would still find a run that counts. If Redis denies the records to the
+ * daemons, or has no room for this one, they find none. */
+static bool job_rerun_is_pending(const struct job_rerun *rerun, const struct resp_value *value,
+                                 const char *text)
+{
+    struct job_record_page page;
+    struct job_record record;
+    if (!job_record_open_page(value, &page)) {
+        return value == NULL || strcmp(last_error_classify(text), "outage") == 0;
+    }
+    return job_record_next(&page, &record) && record.counted.fence > record.cleared_fence &&
+           record.counted.fence <= rerun->cleared_fence;
+}
+
+static void job_rerun_on_written(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct job_rerun *rerun = ctx;
+    if (job_rerun_is_pending(rerun, value, text)) {
+        rerun->effect.kind = FX_REFUSED;
+        rerun->effect.reply.refusal = REFUSED_UNAVAILABLE;
+        rerun->effect.reply.last_error =
+            "the key is unlocked, but the job can run again only when Redis has stored its record";
+    }
+    job_rerun_finish(rerun);
 }
 
 /* The record can lack the counted run, which other hosts remember, but never has an earlier one. */
@@ -48,19 +74,20 @@ static void job_rerun_on_record(void *ctx, const struct resp_value *value, const
     struct job_rerun *rerun = ctx;
     struct job_set *jobs = &rerun->context->jobs;
     struct job *job = job_memory_adopt(jobs, rerun->key, rerun->uid, value);
-    if (job == NULL || job_rerun_last_fence(job) <= job->cleared_fence) {
-        job_rerun_finish(rerun, value, text);
+    if (job == NULL || job_rerun_last_fence(job) == 0) {
+        job_rerun_finish(rerun);
         return;
     }
     if (job_has_counted_run(job) && clock_now_ms() < job->counted.until_ms) {
         rerun->effect.kind = FX_FORCED;
     }
-    job->cleared_fence = job_rerun_last_fence(job);
+    job->cleared_fence = rerun->cleared_fence =
+        timing_max(job->cleared_fence, job_rerun_last_fence(job));
     job_set_note_change(jobs, job);
     if (value == NULL) {
-        job_rerun_finish(rerun, value, text);
+        job_rerun_on_written(rerun, value, text);
     } else {
-        job_writer_find(rerun->context, rerun->key, job_rerun_finish, rerun); /* writes first */
+        job_writer_find(rerun->context, rerun->key, job_rerun_on_written, rerun);
     }
 }
 

@@ -7,7 +7,7 @@
  * so far stop counting for their periods. The reply waits until Redis has that change, so that a
  * rerun can follow at once on any host.
  *
- * If the record cannot be read, this host's memory of it is cleared, and is written later.
+ * If Redis does not store the change, the reply is `unavailable`, and the change is written later.
  */
 
 #include "daemon/core/effect.h"
@@ -21,5 +21,6 @@ typedef void (*job_rerun_reply_fn)(struct request *request, const struct effect 
  * refusal of a free key becomes FX_FORCED if a period has been ended. */
 void job_rerun_allow(struct request *request, const struct effect *effect,
                      job_rerun_reply_fn reply);
-/* The same for a notification, which gets no reply from the core. */
+/* The same for a notification, which gets no reply from the core. It cannot be used with
+ * only_cooldown, because the key might have a holder. */
 void job_rerun_allow_quietly(struct session *session, const char *key, size_t key_len);

@@ -12,8 +12,8 @@
  *     a change by an administrator              urgent
  *     a read of another host's run              deferred, if the run needs a witness
  *     the method `job`                          deferred, until a read finds that Redis needs it
- *     a start without a run                     the same after three seconds, unless a read has found
- *                                               a request of the last hour with the same limit
+ *     a start without a run                     the same after three seconds, unless a read finds a
+ *                                               request of the last hour with the same limit
  *     a possible data loss, or a restart        urgent if job_is_essential(), otherwise deferred
  *     twice the time since an essential run     deferred; Redis says whether it is superseded
  *     a write that has failed                   what it was, after a growing, random pause

@@ -16,9 +16,10 @@
 #include <string.h>
 
 enum {
-    SKIP_LOG_DELAY_MS = 1500, /* the winner's daemon repeats a failed write after a second */
-    SKIP_LOG_TICK_MS = 250,   /* checks share their wake-ups */
-    SKIP_LOG_SLACK_MS = 250,  /* a refusal can wait for the holder's name (status/refusal.h) */
+    SKIP_LOG_DELAY_MS = 1500,  /* the winner's daemon repeats a failed write after a second */
+    SKIP_LOG_TICK_MS = 250,    /* checks share their wake-ups */
+    SKIP_LOG_SLACK_MS = 250,   /* a refusal can wait for the holder's name (status/refusal.h) */
+    SKIP_LOG_FRESH_MS = 60000, /* how long a read can explain later skips */
     SKIP_LOG_SKIPS_MAX = 5000,
 };
 
@@ -74,6 +75,17 @@ static bool skip_log_is_explained(const struct skip *skip, const struct job_reco
         return false;
     }
     return is_of_period;
+}
+
+/* Whether a recent read has shown that the job is done, so that another one is not worth its cost.
+ * rlock, for one, reads the record itself. */
+static bool skip_log_is_known(const struct job *job, const struct skip *skip)
+{
+    if (job->read_at_ms == 0 || job->read_at_ms + SKIP_LOG_FRESH_MS < skip->at_ms) {
+        return false;
+    }
+    return job_has_counted_run(job) && job->counted.once_per_ms == skip->once_per_ms &&
+           skip->at_ms + period_lead_ms(skip->once_per_ms) < job->counted.until_ms;
 }
 
 static void skip_log_write(const struct skip *skip)
@@ -186,6 +198,12 @@ void skip_log_flush(struct client_context *context)
         }
         DL_DELETE(jobs->skips, skip);
         jobs->n_skips--;
+        struct job *job = job_set_find(jobs, skip->key, strlen(skip->key));
+        if (job != NULL && skip_log_is_known(job, skip)) {
+            job->request_due_at_ms = 0;
+            skip_log_free(skip);
+            continue;
+        }
         jobs->is_checking_skip = true;
         job_writer_find(context, skip->key, skip_log_on_record, skip);
     }

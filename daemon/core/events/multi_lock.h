@@ -15,6 +15,7 @@
  * A request with needs_consent takes the same way, even for one key. When all keys are reserved,
  * FX_RESERVED asks the daemon, and the grant waits for EV_CONSENT. Until then the lock has no
  * cooldown, notices or history, so a request that is refused or withdrawn leaves nothing behind.
+ * Only the key's expiry in Redis is already that of the cooldown, in case this host dies.
  */
 
 #include "daemon/core/state/state.h"

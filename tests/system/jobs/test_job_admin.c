@@ -72,9 +72,17 @@ static const struct calendar_plot pauses[] = {
      "each skips; a resumes; a resumes; b runs"},
     {"a pause outlasts the gap of a quarterly job",
      "hosts: 2; a runs; a pauses; at 95 03:00; b skips"},
-    {"forgetting the job ends the pause for good",
-     "hosts: 3; a runs; b pauses; at 2 03:00; a skips; c forgets; after 2s; a runs;"
-     "at 3 03:00; redis loses its data; b runs; b pauses; at 4 03:00; each skips"},
+    {"a host that has not started the job in the pause restores it",
+     "hosts: 2; a runs; b pauses; after 1s; b reboots; redis loses its data; at 2 03:00; a skips"},
+    {"a paused job is not forgotten",
+     "hosts: 3; a runs; b pauses; after 1s; c reboots; a forgets; c forgets; b shows paused;"
+     "at 2 03:00; c skips; a resumes; c runs"},
+    {"a job that was forgotten before can be paused",
+     "hosts: 2; a runs; a forgets; at 2 03:00; a runs; after 1m; b pauses; the clocks move by 90s;"
+     "at 3 03:00; a skips; b skips"},
+    {"forgetting the job does not let a waiting start through",
+     "hosts: 2; b runs; b pauses; after 1s; a reboots; at 2 03:00;"
+     "a gets the key but not the record; a sends forget; a gets its replies; a skips"},
 };
 
 Suite *test_job_admin_suite(void)

@@ -26,6 +26,7 @@ static const struct {
      "x...........................x..............................x.............................x"
      "..............................x",
      "at 167 03:00; a shows ok; at 168 03:00; a shows overdue"},
+    {"a test before a monthly schedule", "x........x", "at 41 03:00; a shows ok"},
     {"the limit survives a data loss and the reboot of the last runner", "xxxxxxxxxx",
      "a skips; b reboots; redis loses its data; at 11 14:00; b shows ok; at 11 16:00;"
      "b shows overdue"},

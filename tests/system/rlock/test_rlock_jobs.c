@@ -369,7 +369,10 @@ START_TEST(test_only_an_administrator_can_change_a_pause)
     expect_line("rlock jobs -q --pause k", 0, "");
     id = client_ask(other, "pause_job", "{'key':'k','paused':false}");
     client_expect_error(other, id, 6, "denied");
+    (void)client_call(other, "forget_job", "{'key':'k'}");
     ck_assert_str_eq(job_state(web1, "k"), "paused");
+    expect_line("rlock jobs --forget k", 0, "");
+    expect_line(DAILY, 0, "worked\n");
 }
 END_TEST
 

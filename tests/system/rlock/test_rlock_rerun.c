@@ -96,6 +96,15 @@ START_TEST(test_failed_job_runs_once_more)
 }
 END_TEST
 
+/* The key is free then, but the other hosts would skip the rerun. */
+START_TEST(test_record_that_cannot_be_changed_is_a_failure)
+{
+    fail_job();
+    probe_do(scene.probe, "ACL SETUSER default -zrem");
+    job_expect_end(job_start_line(second, END), EX_UNAVAILABLE, "*record*");
+}
+END_TEST
+
 START_TEST(test_job_of_a_library_runs_once_more)
 {
     client_tell(start_library_job(""), "unlock", "{'key':'job','exit_status':1}");
@@ -378,6 +387,7 @@ Suite *test_rlock_rerun_suite(void)
     TCase *tcase = tcase_create("ended");
     tcase_add_checked_fixture(tcase, rerun_open, rerun_close);
     tcase_add_loop_test(tcase, test_failed_job_runs_once_more, 0, 2);
+    tcase_add_test(tcase, test_record_that_cannot_be_changed_is_a_failure);
     tcase_add_loop_test(tcase, test_job_of_a_library_runs_once_more, 0, 2);
     tcase_add_loop_test(tcase, test_free_key_is_a_success, 0, COUNT(free_keys));
     tcase_add_loop_test(tcase, test_ended_cooldown_is_not_restored, 0, 2);

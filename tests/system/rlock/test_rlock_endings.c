@@ -229,7 +229,7 @@ static const struct {
     {SKIPS("-E 0"), 0},
     {"SYSTEMD_EXEC_PID=$$ exec " SKIPS(""), 0},
     {"SYSTEMD_EXEC_PID=$$ exec " SKIPS("-w 1m"), 0},
-    {"SYSTEMD_EXEC_PID=$$ exec " SKIPS("-q -E 3"), 3},
+    {"SYSTEMD_EXEC_PID=$$ exec " SKIPS("-E 3"), 3},
     {"SYSTEMD_EXEC_PID=$$x exec " SKIPS(""), 1},
     /* The service's main process is a script, which goes on after rlock. */
     {"SYSTEMD_EXEC_PID=$$ " SKIPS("") " && echo success", 1},

@@ -61,9 +61,9 @@ class JobStage(Stage):
         else:
             self.assertEqual(output, "")
 
-    def administer(self, name):
+    def administer(self, command):
         self.provide("sudo", 'exec "$@"')
-        self.two.run(example(name))
+        self.two.run(command)
 
     def await_state(self, key, state):
         def has_state():
@@ -246,12 +246,12 @@ class TestScheduledJob(JobStage):
         line = self.command_of(example("cron"))
         test = self.as_in_cron(example("cron-test"))
         self.one.run(test)
-        self.administer("cron-pause")
+        self.administer(example("cron-pause"))
         self.await_state("backup", "paused")
         for start in [line, test.replace("26h", "1s")]:
             self.assertIn("--resume", self.one.run(start, status=1))
         self.await_state("backup", "overdue")
-        self.administer("cron-resume")
+        self.administer(example("cron-resume"))
         self.assertEqual(self.one.run(line), "backup --all\n")
 
     def test_a_pause_lets_a_run_complete_and_precedes_the_next_one(self):
@@ -259,7 +259,7 @@ class TestScheduledJob(JobStage):
         line = self.command_of(example("cron"))
         run = self.one.start(line)
         self.expect_line(run, "backup --all")
-        self.administer("cron-pause")
+        self.administer(example("cron-pause"))
         self.finish(run)
         self.await_state("backup", "paused")
         self.one.run("rlock end-cooldown backup")  # as the end of the period does
@@ -269,8 +269,8 @@ class TestScheduledJob(JobStage):
         self.provide_job("backup")
         line = self.command_of(example("cron"))
         self.assertEqual(self.one.run(line), "backup --all\n")
-        self.administer("cron-pause")
-        self.administer("cron-resume")
+        self.administer(example("cron-pause"))
+        self.administer(example("cron-resume"))
         self.expect_skip(self.two, line)
 
     def test_the_protected_logger_outlives_a_cleanup(self):

@@ -23,7 +23,7 @@ for key in sys.argv[2:]:
         return
     fi
     for key; do
-        "$rlock" run --socket "$host" --once-per 1d "$key" echo "$key" || [ $? -eq 1 ]
+        "$rlock" run -q --socket "$host" --once-per 1d "$key" echo "$key" || [ $? -eq 1 ]
         sleep "$pause"
     done
 }
@@ -72,6 +72,6 @@ skips() {
         return
     fi
     in_turns 1 "${old:+old }rlockd" measure_skips "$2"
-    compare "$1: Redis's instructions" 2 rlockd "$3"
-    compare '  if the job is new to the host' 1 rlockd "$3"
+    compare "$1: Redis's instructions" 1 rlockd "$3"
+    compare '  another skip of the job within a minute' 2 rlockd "$3"
 }

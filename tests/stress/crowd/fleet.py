@@ -16,7 +16,6 @@ from collections import Counter
 from pathlib import Path
 
 DAY_MS = 86_400_000
-OVERDUE_MS = 26 * 3_600_000
 ROLL_CALL_SECONDS = 10
 JOB_WAIT_SECONDS = 180  # as in the libraries
 SLICE_SECONDS = 0.05  # a slowed Redis runs for a part of each, as under a container's limit
@@ -213,7 +212,7 @@ class Fleet:
         """Sends what a library's job call sends, for all keys on all of these hosts at once.
         Returns the keys of the runs."""
         selector, runs = selectors.DefaultSelector(), []
-        job = {"once_per_ms": DAY_MS, "overdue_ms": OVERDUE_MS}
+        job = {"once_per_ms": DAY_MS}
         calls = [JobCalls(self.directory / f"{host}.sock", keys, runs) for host in hosts if keys]
         requests = b"".join(
             request(i + 1, "lock", key=key, wait_ms=JOB_WAIT_SECONDS * 1000, job=job)

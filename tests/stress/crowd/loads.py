@@ -10,7 +10,7 @@ import time
 
 from fleet import Server, expect, until
 
-JOB = "rlock run --once-per 1d --overdue 26h"
+JOB = "rlock run --once-per 1d"
 N_COMMANDS = 10
 FAULT_SECONDS = 75  # a fleet that has not recovered by then has collapsed
 COMMAND = "rlock run --ttl 30s"  # the default ttl would hide a recovery that takes a minute
@@ -215,7 +215,7 @@ def blocked(fleet, n_hosts):
     fleet.add_hosts(n_hosts)
     fleet.shell(0, "rlock run -n --at-least 1d report true").wait()
     with fleet.master.measured() as cost:
-        fleet.start_together("exec rlock run --once-per 1h --overdue 2h report true")
+        fleet.start_together("exec rlock run --once-per 1h report true")
     yield "An explained skip: messages", cost["messages"] / n_hosts, 4
 
 

@@ -98,6 +98,20 @@ static int64_t oracle_replicated_until_us(const struct oracle *oracle, const str
     return (is_job ? oracle->world->now_us : acquired_at_us) + rest_ms * 990;
 }
 
+/* A replica that has been silent since before the acquire would take over without the rest. */
+static void oracle_judge_replicated(struct oracle *oracle, const struct ask *granted)
+{
+    const struct world *world = oracle->world;
+    const struct sim_replica *replica = &world->server->replica;
+    const struct lease_note *lease = &oracle->current[granted->host->idx]->leases[granted->key];
+    if (oracle->rests[granted->key].replicated_until_us != 0 &&
+        sim_replica_can_take_over(world->server) && sim_replica_was_known(world->server) &&
+        replica->silent_since_us < lease->acquired_at_us) {
+        world_judge(oracle->world, "rest: %s is granted before a replica has its long cooldown",
+                    client_key_name(granted->key));
+    }
+}
+
 void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
 {
     struct rest *rest = &oracle->rests[granted->key];
@@ -132,6 +146,7 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
                           now_us + rest_ms * 990);
         rest->is_requested = true;
         rest->replicated_until_us = oracle_replicated_until_us(oracle, granted, rest_ms);
+        oracle_judge_replicated(oracle, granted);
         rest->at_most_us = oracle_later(rest->at_most_us, now_us + rest_ms * 1010);
     }
 }

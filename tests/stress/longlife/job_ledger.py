@@ -4,12 +4,11 @@
 passes between an event and its record, so all times are exact."""
 
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 from clock import DAY, MINUTE, PROMPT_MS, Period, period_lead_ms
-from model import Client, Json
-from oracle import is_administrator
+from model import Json
 from servers import Daemon
 
 KEPT_MS = 90 * DAY  # an unused record is kept this long after it has become overdue
@@ -145,19 +144,22 @@ class Record:
             return self.overdue_ms or self.unsure_ms
         if len(self.windows) < 2:
             return UNLEARNED_MS
-        gap_ms = max(end - begin for window in self.windows for begin, end in pairwise(window))
-        return gap_ms * 3 // 2 + 5 * MINUTE
+        gaps_ms = [[end - begin for begin, end in pairwise(window)] for window in self.windows]
+        limit_ms = max(chain(*gaps_ms)) * 3 // 2 + 5 * MINUTE
+        rests_on_one_gap = len(self.windows) == 2 and max(gaps_ms[0]) >= WINDOW_MS
+        return max(limit_ms, UNLEARNED_MS) if rests_on_one_gap else limit_ms
 
     def fail_start(self, now: int, exit_status: int, elapsed_ms: int) -> None:
         if self.run is None or self.run.started_at < now - elapsed_ms:
             self.run = Run(None, now, ended="released", ended_at=now, exit_status=exit_status)
 
-    def forget(self, now: int, client: Client, is_quiet: bool) -> None:
+    def forget(self, now: int, daemon: Daemon, is_quiet: bool) -> None:
+        if self.is_paused:
+            return
         self.first_at = self.overdue_ms = self.success_at = self.run = None
         self.counted = self.unsure_ms = None
-        self.is_paused &= not is_administrator(client)
         self.windows = []
-        self.starts.pop(client.daemon, None)
+        self.starts.pop(daemon, None)
         self.was_forgotten = True
         self.announced_at = None if is_quiet else now
 

@@ -131,10 +131,11 @@ class UseJobs(Steps):
         if method == "job":
             record.request(now, params.get("overdue_ms"))
         else:
-            record.forget(now, client, is_quiet="quiet" in params)
+            record.forget(now, client.daemon, is_quiet="quiet" in params)
         if "exit_status" in params:
             record.fail_start(now, params["exit_status"], params["elapsed_ms"])
-        self._used_at[record.key, client.daemon] = now
+        if method == "job" or not record.is_paused:
+            self._used_at[record.key, client.daemon] = now
         self._compare(client, request.result["jobs"], [record.key])
         return True
 
@@ -163,6 +164,8 @@ class UseJobs(Steps):
 
     def forget_as_administrator(self, daemon: Daemon, record: Record) -> None:
         client = self.world.new_administrator(daemon)
+        if record.is_paused:
+            self.set_pause(client, record, is_paused=False)
         self._forget(client, record)
         self.world.hang_up(client)
 
@@ -178,8 +181,9 @@ class UseJobs(Steps):
         is_allowed = is_administrator(client)
         expect(request.error == (None if is_allowed else "denied"), f"{request}: {request.error}")
         if is_allowed:
-            record.is_paused = is_paused if record.first_at else record.is_paused
-            self._note_copy(client.daemon, record)
+            record.is_paused = is_paused and record.first_at is not None
+            for daemon in world.daemons:
+                self._note_copy(daemon, record)
             self._compare(client, request.result["jobs"], [record.key])
 
     def force(self, client: Client, record: Record, only_cooldown: bool) -> Request:
@@ -199,7 +203,7 @@ class UseJobs(Steps):
         return request
 
     def _note_copy(self, daemon: Daemon, record: Record) -> None:
-        """An administrator's daemon keeps a copy of the record that it has changed."""
+        """After an administrator's change, the daemon keeps a copy of the record."""
         if record.first_at is not None:
             self._used_at.setdefault((record.key, daemon), record.requested_at)
 
@@ -505,7 +509,7 @@ class UseJobs(Steps):
         client = world.new_administrator(daemon)
         self.declare(client, record)
         expires_at = record.requested_at + record.limit_ms() + KEPT_MS
-        self._forget(client, self.records[JOB_KEYS[0]])
+        self.forget_as_administrator(daemon, self.records[JOB_KEYS[0]])
         all_expire_at = world.clock.now + FORGOTTEN_KEPT_MS
 
         world.advance(expires_at - 1 - world.clock.now)

@@ -37,6 +37,7 @@ static void oracle_on_tick(void *ctx)
     oracle_judge_overlaps(oracle);
     oracle_judge_leases(oracle);
     oracle_judge_job_expiries(oracle);
+    oracle_note_unconsented(oracle);
     oracle_judge_unused_leases(oracle);
     oracle_judge_kept(oracle);
     oracle_judge_idle(oracle);

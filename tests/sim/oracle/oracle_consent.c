@@ -128,6 +128,15 @@ bool oracle_judge_unconsented(struct oracle *oracle, const struct ask *ask,
            waited_ms >= ask->terms.outage_wait_ms;
 }
 
+void oracle_note_unconsented(struct oracle *oracle)
+{
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        if (ask_is_reserved(&oracle->asks[i]) && oracle->asks[i].consent == 0) {
+            oracle->unconsented_at_us[oracle->asks[i].key] = oracle->world->now_us;
+        }
+    }
+}
+
 void oracle_judge_unused_leases(struct oracle *oracle)
 {
     const struct plan *plan = &oracle->world->plan;

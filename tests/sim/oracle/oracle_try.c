@@ -131,6 +131,10 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused)
     if (refused->has_found_leftover) {
         return;
     }
+    /* A daemon responds to an inquiry only when its holder has consent (inquiry.h). */
+    if (oracle->unconsented_at_us[refused->key] > refused->asked_at_us) {
+        return;
+    }
     int64_t unstalled_ms =
         (oracle->world->now_us - oracle_stalled_until_us(oracle, refused)) / 1000;
     if (oracle_earlier(waited_ms, unstalled_ms) > TRY_PROMPT_MS &&

@@ -36,9 +36,9 @@ struct job_pause_read {
     char key[]; /* NUL-terminated */
 };
 
-void job_pause_mark_instance(uuid_t instance)
+void job_pause_mark_instance(unsigned char uuid[static 16])
 {
-    instance[JOB_PAUSE_MARK_BYTE] = (unsigned char)((instance[JOB_PAUSE_MARK_BYTE] & 0x0f) | 0xc0);
+    uuid[JOB_PAUSE_MARK_BYTE] = (unsigned char)((uuid[JOB_PAUSE_MARK_BYTE] & 0x0f) | 0xc0);
 }
 
 /* --- telling the other hosts ------------------------------------------------------------------ */

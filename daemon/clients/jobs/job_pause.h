@@ -13,8 +13,6 @@
  * All daemons then read it, so that the change outlives this host's reboot and a data loss.
  */
 
-#include <uuid/uuid.h>
-
 struct client_context;
 struct request;
 struct rpc_call;
@@ -26,4 +24,4 @@ void job_pause_take_question(struct client_context *context, const struct rpc_ca
 
 /* Marks the instance of a new daemon as one that obeys pauses. So a host that has just died, and
  * cannot be asked, does not prevent a pause. */
-void job_pause_mark_instance(uuid_t instance);
+void job_pause_mark_instance(unsigned char uuid[static 16]);

@@ -698,21 +698,26 @@ END_TEST
 static const struct {
     const char *words;
     int status;
-    const char *output;
 } skips[] = {
-    {"-E 7 --once-per 1d" JOB, 7, "cannot acquire \"job\": released"},
-    {"--once-per 1d -E 1" JOB, 1, "cannot acquire \"job\": released"},
-    {"--once-per 1d -w forever -E 7" JOB, 7, "cannot acquire \"job\": released"},
-    {"--once-per 1d --verbose" JOB, 1,
-     "rlock: skipping the command; the next period of --once-per 1d begins at 2026-10-19 23:59:30"},
+    {"-E 7 --once-per 1d" JOB, 7},
+    {"--once-per 1d -E 1" JOB, 1},
+    {"--once-per 1d -w forever -E 7" JOB, 7},
 };
+
+START_TEST(test_skip_is_silent_with_any_status)
+{
+    expect_run(start_line(first, "--once-per 1d" JOB));
+    expect_end(start_line(second, skips[_i].words), skips[_i].status, "");
+}
+END_TEST
 
 START_TEST(test_skip_is_reported_on_request)
 {
     expect_run(start_line(first, "--once-per 1d" JOB));
-    struct command *line = start_line(second, skips[_i].words);
-    command_expect(line, skips[_i].output);
-    ck_assert_int_eq(command_wait(line), skips[_i].status);
+    struct command *line = start_line(second, "--once-per 1d --verbose" JOB);
+    command_expect(line, "rlock: skipping the command; the next period of --once-per 1d begins at "
+                         "2026-10-19 23:59:30");
+    ck_assert_int_eq(command_wait(line), 1);
 }
 END_TEST
 
@@ -764,7 +769,8 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_loop_test(tcase, test_standby_takes_over_after_a_death, 0, 2);
     tcase_add_loop_test(tcase, test_standby_survives_an_outage, 0, 2 * COUNT(interruptions));
     tcase_add_test(tcase, test_standby_ends_with_the_period);
-    tcase_add_loop_test(tcase, test_skip_is_reported_on_request, 0, COUNT(skips));
+    tcase_add_loop_test(tcase, test_skip_is_silent_with_any_status, 0, COUNT(skips));
+    tcase_add_test(tcase, test_skip_is_reported_on_request);
     tcase_add_test(tcase, test_background_process_does_not_keep_the_lock_with_o);
     tcase_add_test(tcase, test_nested);
     suite_add_tcase(suite, tcase);

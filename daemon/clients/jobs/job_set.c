@@ -24,7 +24,7 @@ struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key
 
 void job_set_wake_at(struct job_set *jobs, int64_t at_ms)
 {
-    if (!timer_is_set(&jobs->due) || at_ms < jobs->due.at_ms) {
+    if (jobs->timers != NULL && (!timer_is_set(&jobs->due) || at_ms < jobs->due.at_ms)) {
         heap_set(jobs->timers, &jobs->due, at_ms);
     }
 }

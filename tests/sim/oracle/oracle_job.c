@@ -316,7 +316,7 @@ void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
         return;
     }
     int key = oracle_key(command->key);
-    const struct cooldown_note *note = &oracle->cooldowns[host->idx][key];
+    struct cooldown_note *note = &oracle->cooldowns[host->idx][key];
     int64_t allowed_ms = oracle_later(note->job_end_ms - command->sent_at_ms, note->at_least_ms);
     /* rest_after_loss follows the lease, and a restored cooldown can replace a lease. */
     if (plan->rest_after_loss_ms > 0 || command->recovery_version != 0) {
@@ -326,5 +326,9 @@ void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
     if (command->rest_ms > allowed_ms) {
         world_judge(oracle->world, "jobs: host %d locks %s for %" PRId64 " ms beyond the period",
                     host->idx, client_key_name(key), command->rest_ms - allowed_ms);
+    }
+    /* A daemon repeats a restored cooldown after a reconnection, but must not move its end. */
+    if (command->recovery_version != 0) {
+        note->job_end_ms = oracle_later(note->job_end_ms, command->sent_at_ms + command->rest_ms);
     }
 }

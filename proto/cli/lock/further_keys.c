@@ -7,12 +7,50 @@
 
 #include <sysexits.h>
 
+enum {
+    FURTHER_KEYS_CHECK_MS = 3000, /* between two checks for the key of another job */
+    FURTHER_KEYS_ASK_MS = 1000,   /* for the reply to a check */
+};
+
+/* Whether the job with the record `other`, which can be NULL, might keep its key for too long. The
+ * header has the reasons. */
+static bool further_keys_is_in_vain(const struct schedule *own, const json_t *other)
+{
+    int64_t done_for_ms = reply_int(other, "done_for_ms", 0);
+    if (done_for_ms > 0) {
+        return clock_now_ms() + done_for_ms + schedule_slack_ms(own) >= own->period.end_ms;
+    }
+    /* The state does not show that an overdue job is running. */
+    const json_t *run = reply_find_run(other);
+    return own->args->on_success && run != NULL && json_object_get(run, "ended") == NULL;
+}
+
+/* False, after a message: the job must not wait for the key any longer. */
+static bool further_keys_check(struct lock_holder *holder, const struct schedule *schedule,
+                               const char *key)
+{
+    char what[REFUSAL_BEGIN_CAP];
+    json_t *page = link_lookup(holder->link.client, "jobs", key, FURTHER_KEYS_ASK_MS);
+    const json_t *other = json_array_get(json_object_get(page, "jobs"), 0);
+    bool must_stop = holder->acquire.request.state == REQUEST_PENDING &&
+                     further_keys_is_in_vain(schedule, other);
+    json_decref(page);
+    if (must_stop) {
+        text_warn("%sit is the key of another job, so the wait might outlast the period; to keep "
+                  "two jobs apart, name a third key with -K in both",
+                  refusal_begin(key, what));
+    }
+    return !must_stop;
+}
+
 /* Supervises the job's lock until the request is decided. Returns 0 after the grant, and otherwise
  * the exit status. */
-static int further_keys_wait(struct lock_holder *holder)
+static int further_keys_wait(struct lock_holder *holder, const struct schedule *schedule)
 {
     struct acquire *acquire = &holder->acquire;
     struct max_hold max_hold = max_hold_begin(holder);
+    int64_t check_at_ms = clock_now_ms() + FURTHER_KEYS_CHECK_MS;
+    size_t n_checks = 0, n_keys = acquire->args->n_more_keys + 1;
     for (;;) {
         if (holder->state == HOLDER_LOST) {
             text_warn("stopped waiting for \"%s\", so the command was not started",
@@ -23,10 +61,18 @@ static int further_keys_wait(struct lock_holder *holder)
         if (state != ACQUIRE_WAIT) {
             return state == ACQUIRE_GRANTED ? 0 : acquire->status;
         }
+        if (clock_now_ms() >= check_at_ms) {
+            const char *key = args_key(acquire->args, n_checks++ % n_keys);
+            if (!further_keys_check(holder, schedule, key)) {
+                return EX_USAGE;
+            }
+            check_at_ms = clock_now_ms() + FURTHER_KEYS_CHECK_MS;
+            continue; /* the check has delivered events */
+        }
         struct pollfd signals = {.fd = holder->signals.fd, .events = POLLIN};
-        int64_t inspect_at_ms = refusal_inspect(&acquire->wait, acquire->args, &holder->link);
-        lock_holder_turn(holder, clock_earlier(inspect_at_ms, max_hold_due_at_ms(&max_hold)),
-                         &signals, 1);
+        int64_t until_ms = refusal_inspect(&acquire->wait, acquire->args, &holder->link);
+        until_ms = clock_earlier(until_ms, max_hold_due_at_ms(&max_hold));
+        lock_holder_turn(holder, clock_earlier(until_ms, check_at_ms), &signals, 1);
         max_hold_settle(&max_hold, holder);
     }
 }
@@ -37,8 +83,9 @@ bool further_keys_acquire(struct lock_holder *holder, int *ret_status)
     if (!acquire_has_further_keys(&holder->acquire)) {
         return true;
     }
+    const struct schedule schedule = holder->acquire.retry.schedule; /* the request replaces it */
     acquire_ask_further(&holder->acquire);
-    *ret_status = further_keys_wait(holder);
+    *ret_status = further_keys_wait(holder, &schedule);
     if (*ret_status == 0 && lock_holder_check_grant(holder, ret_status)) {
         return true;
     }

@@ -13,6 +13,14 @@
  *
  * The wait is part of the run: the job counts as running, and the time counts for --max-hold. If a
  * signal, an error or the loss of the job's lock ends the wait, the run has failed.
+ *
+ * The job's key comes first, whatever its name, so two jobs that name each other's keys could wait
+ * for ever. A waiting job therefore reads the records of its keys, and fails in two cases:
+ *
+ *   - Another job has used up a period that ends no sooner than its own. Of jobs that wait for each
+ *     other, that applies to the one whose period ends first.
+ *   - It has --on-success, and the other job is running. Such runs use up no period until they
+ *     succeed, so the first case misses them, and a later start can repeat the failed run.
  */
 
 #include "proto/cli/lock/lock_holder.h"

@@ -176,6 +176,70 @@ START_TEST(test_max_hold_includes_the_wait)
 }
 END_TEST
 
+/* --- the key of another job ------------------------------------------------------------------- */
+
+static void expect_endless_wait(struct command *job, const char *key)
+{
+    char pattern[LINE_CAP];
+    snprintf(pattern, sizeof(pattern), "rlock: cannot acquire \"%s\": *another job*", key);
+    job_expect_end(job, EX_USAGE, pattern);
+}
+
+/* The holder of `db` lets both jobs begin before either asks for the key of the other. */
+START_TEST(test_jobs_that_name_each_other_do_not_deadlock)
+{
+    struct command *holder = job_start(second, "-t 1h", "db");
+    struct command *one = start_job("-K db -K two", "one echo worked");
+    struct command *two = job_start_line(second, "exec " DAILY "-K db -K one two echo worked");
+    AWAIT(probe_ttl_ms(scene.probe, "one") > 0 && probe_ttl_ms(scene.probe, "two") > 0);
+    job_finish(holder, 0);
+    pass_in_steps(PING_MS);
+    expect_endless_wait(one, "two");
+    expect_endless_wait(two, "one");
+    job_await_state(second, "one", "failed");
+    job_await_state(second, "two", "failed");
+    expect_free_keys();
+}
+END_TEST
+
+START_TEST(test_job_does_not_wait_out_its_period_for_a_cooldown)
+{
+    job_expect_end(job_start_line(second, DAILY "web true"), 0, "");
+    struct command *job = start_job("", WORK);
+    AWAIT(scene_stat("claims_waiting") > 0);
+    pass_in_steps(PING_MS);
+    expect_endless_wait(job, "web");
+    job_await_state(second, "job", "failed");
+}
+END_TEST
+
+static const struct {
+    const char *options, *other_options;
+    bool waits;
+} other_jobs[] = {
+    {"", "--once-per 7d", false},
+    {"--on-success", "--once-per 1d --on-success", false},
+    {"--on-success", "--once-per 1d --on-success --overdue 1s", false},
+    {"", "--once-per 1m", true},
+    {"", "--overdue 1h", true},
+};
+
+START_TEST(test_key_of_a_running_job)
+{
+    struct command *other = job_start(second, other_jobs[_i].other_options, "web");
+    struct command *job = start_job(other_jobs[_i].options, WORK);
+    AWAIT(scene_stat("claims_waiting") > 0);
+    pass_in_steps(MINUTE_MS);
+    if (other_jobs[_i].waits) {
+        job_finish(other, 0);
+        job_expect_end(job, 0, "worked\n");
+    } else {
+        expect_endless_wait(job, "web");
+        job_finish(other, 0);
+    }
+}
+END_TEST
+
 /* --- while the command runs ------------------------------------------------------------------- */
 
 START_TEST(test_command_gets_all_keys)
@@ -265,6 +329,9 @@ Suite *test_rlock_job_keys_suite(void)
     tcase_add_loop_test(tcase, test_job_waits_silently_for_a_holder, 0, 2);
     tcase_add_loop_test(tcase, test_job_that_stops_waiting_has_failed, 0, COUNT(failed_waits));
     tcase_add_test(tcase, test_max_hold_includes_the_wait);
+    tcase_add_test(tcase, test_jobs_that_name_each_other_do_not_deadlock);
+    tcase_add_test(tcase, test_job_does_not_wait_out_its_period_for_a_cooldown);
+    tcase_add_loop_test(tcase, test_key_of_a_running_job, 0, COUNT(other_jobs));
     tcase_add_test(tcase, test_command_gets_all_keys);
     tcase_add_loop_test(tcase, test_loss_of_any_key_fails_the_job, 0, COUNT(lost_keys));
     tcase_add_test(tcase, test_both_locks_survive_a_restart);

@@ -352,6 +352,14 @@ static void oracle_judge_wanted(struct oracle *oracle, const struct tenure *tenu
     }
 }
 
+/* The end of the pause after a move of the key's slot. It begins when the host learns of the move,
+ * which a paused daemon can do long after the last fault. */
+static int64_t oracle_reopens_at_us(const struct ask *ask)
+{
+    int64_t reopens_at_ms = fx_reopens_at_ms(ask->host->server.moved_at_ms[ask->key]);
+    return reopens_at_ms != 0 ? clock_when_us(&ask->host->clock, reopens_at_ms) : 0;
+}
+
 void oracle_judge_idle(struct oracle *oracle)
 {
     struct world *world = oracle->world;
@@ -377,6 +385,7 @@ void oracle_judge_idle(struct oracle *oracle)
         int64_t since_us = oracle_later(ask->asked_at_us, fair_since_us);
         since_us = oracle_later(since_us, oracle->taken_at_us[ask->key]);
         since_us = oracle_later(since_us, oracle_stalled_until_us(oracle, ask));
+        since_us = oracle_later(since_us, oracle_reopens_at_us(ask));
         since_us = oracle_later(since_us, oracle->unlinked_at_us[ask->host->idx]);
         if (ask->kind == EV_CLAIM && !ask->is_one_of_two &&
             world->now_us - since_us > oracle_idle_grace_ms(world) * 1000 &&

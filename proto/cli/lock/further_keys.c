@@ -12,33 +12,34 @@ enum {
     FURTHER_KEYS_ASK_MS = 1000,   /* for the reply to a check */
 };
 
-/* Whether the job with the record `other`, which can be NULL, might keep its key for too long. The
- * header has the reasons. */
-static bool further_keys_is_in_vain(const struct schedule *own, const json_t *other)
+/* Whether the job with the record `other`, which can be NULL, keeps its key until the end of the
+ * waiting job's period. */
+static bool further_keys_outlasts(const json_t *other, const struct schedule *waiting)
 {
-    int64_t done_for_ms = reply_int(other, "done_for_ms", 0);
-    if (done_for_ms > 0) {
-        return clock_now_ms() + done_for_ms + schedule_slack_ms(own) >= own->period.end_ms;
-    }
     /* The state does not show that an overdue job is running. */
     const json_t *run = reply_find_run(other);
-    return own->args->on_success && run != NULL && json_object_get(run, "ended") == NULL;
+    bool is_running = run != NULL && json_object_get(run, "ended") == NULL;
+    if (is_running && schedule_is_period_over(waiting)) {
+        return true;
+    }
+    int64_t done_for_ms = reply_int(other, "done_for_ms", 0);
+    return done_for_ms > 0 &&
+           clock_now_ms() + done_for_ms + schedule_slack_ms(waiting) >= waiting->period.end_ms;
 }
 
 /* False, after a message: the job must not wait for the key any longer. */
 static bool further_keys_check(struct lock_holder *holder, const struct schedule *schedule,
                                const char *key)
 {
-    char what[REFUSAL_BEGIN_CAP];
     json_t *page = link_lookup(holder->link.client, "jobs", key, FURTHER_KEYS_ASK_MS);
     const json_t *other = json_array_get(json_object_get(page, "jobs"), 0);
-    bool must_stop = holder->acquire.request.state == REQUEST_PENDING &&
-                     further_keys_is_in_vain(schedule, other);
+    bool must_stop =
+        holder->acquire.request.state == REQUEST_PENDING && further_keys_outlasts(other, schedule);
     json_decref(page);
     if (must_stop) {
-        text_warn("%sit is the key of another job, so the wait might outlast the period; to keep "
-                  "two jobs apart, name a third key with -K in both",
-                  refusal_begin(key, what));
+        text_warn("stopped waiting for \"%s\": another job keeps that key for the rest of this "
+                  "job's period; to keep two jobs apart, name a third key with -K in both",
+                  key);
     }
     return !must_stop;
 }
@@ -64,7 +65,7 @@ static int further_keys_wait(struct lock_holder *holder, const struct schedule *
         if (clock_now_ms() >= check_at_ms) {
             const char *key = args_key(acquire->args, n_checks++ % n_keys);
             if (!further_keys_check(holder, schedule, key)) {
-                return EX_USAGE;
+                return EX_TEMPFAIL;
             }
             check_at_ms = clock_now_ms() + FURTHER_KEYS_CHECK_MS;
             continue; /* the check has delivered events */

@@ -15,12 +15,8 @@
  * signal, an error or the loss of the job's lock ends the wait, the run has failed.
  *
  * The job's key comes first, whatever its name, so two jobs that name each other's keys could wait
- * for ever. A waiting job therefore reads the records of its keys, and fails in two cases:
- *
- *   - Another job has used up a period that ends no sooner than its own. Of jobs that wait for each
- *     other, that applies to the one whose period ends first.
- *   - It has --on-success, and the other job is running. Such runs use up no period until they
- *     succeed, so the first case misses them, and a later start can repeat the failed run.
+ * for ever. A job therefore waits for the key of another job only within its own period. It reads
+ * the records of its keys while it waits, and fails early if a cooldown lasts that long.
  */
 
 #include "proto/cli/lock/lock_holder.h"

@@ -11,6 +11,7 @@
 #include "tests/lib/real/job.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sysexits.h>
 
 Suite *test_rlock_job_keys_suite(void);
@@ -178,26 +179,55 @@ END_TEST
 
 /* --- the key of another job ------------------------------------------------------------------- */
 
-static void expect_endless_wait(struct command *job, const char *key)
+static void expect_to_give_up(struct command *job, const char *key)
 {
     char pattern[LINE_CAP];
-    snprintf(pattern, sizeof(pattern), "rlock: cannot acquire \"%s\": *another job*", key);
-    job_expect_end(job, EX_USAGE, pattern);
+    snprintf(pattern, sizeof(pattern), "rlock: stopped waiting for \"%s\": *another job*", key);
+    job_expect_end(job, EX_TEMPFAIL, pattern);
 }
+
+static struct command *start_with_period(const struct rlockd *host, const char *options,
+                                         const char *keys)
+{
+    char line[LINE_CAP];
+    snprintf(line, sizeof(line), "exec rlock run --once-per %s %s echo worked", options, keys);
+    return job_start_line(host, line);
+}
+
+/* Afterwards, a period of two minutes has 90 seconds left. */
+static void pass_to_even_minute(void)
+{
+    scene_pass_ms(2 * MINUTE_MS - shifted_clock_wall_ms(scene.clock) % (2 * MINUTE_MS));
+    scene_await_subscriptions(2);
+}
+
+/* The first job's period ends no later than that of the second. */
+static const struct {
+    const char *one, *two;
+    int64_t deadlock_ms;
+} pairs[] = {
+    {"1d", "1d", PING_MS},
+    {"2m", "1d --on-success", 2 * MINUTE_MS},
+    {"2m --on-success", "1d --on-success --overdue 1s", 2 * MINUTE_MS},
+};
 
 /* The holder of `db` lets both jobs begin before either asks for the key of the other. */
 START_TEST(test_jobs_that_name_each_other_do_not_deadlock)
 {
+    pass_to_even_minute();
     struct command *holder = job_start(second, "-t 1h", "db");
-    struct command *one = start_job("-K db -K two", "one echo worked");
-    struct command *two = job_start_line(second, "exec " DAILY "-K db -K one two echo worked");
+    struct command *one = start_with_period(first, pairs[_i].one, "-K db -K two one");
+    struct command *two = start_with_period(second, pairs[_i].two, "-K db -K one two");
     AWAIT(probe_ttl_ms(scene.probe, "one") > 0 && probe_ttl_ms(scene.probe, "two") > 0);
     job_finish(holder, 0);
-    pass_in_steps(PING_MS);
-    expect_endless_wait(one, "two");
-    expect_endless_wait(two, "one");
+    pass_in_steps(pairs[_i].deadlock_ms);
+    expect_to_give_up(one, "two");
     job_await_state(second, "one", "failed");
-    job_await_state(second, "two", "failed");
+    if (strstr(pairs[_i].two, "--on-success") != NULL) {
+        job_expect_end(two, 0, "worked\n");
+    } else {
+        expect_to_give_up(two, "one");
+    }
     expect_free_keys();
 }
 END_TEST
@@ -208,35 +238,30 @@ START_TEST(test_job_does_not_wait_out_its_period_for_a_cooldown)
     struct command *job = start_job("", WORK);
     AWAIT(scene_stat("claims_waiting") > 0);
     pass_in_steps(PING_MS);
-    expect_endless_wait(job, "web");
+    expect_to_give_up(job, "web");
     job_await_state(second, "job", "failed");
 }
 END_TEST
 
 static const struct {
-    const char *options, *other_options;
-    bool waits;
-} other_jobs[] = {
-    {"", "--once-per 7d", false},
-    {"--on-success", "--once-per 1d --on-success", false},
-    {"--on-success", "--once-per 1d --on-success --overdue 1s", false},
-    {"", "--once-per 1m", true},
-    {"", "--overdue 1h", true},
+    const char *job, *holder;
+} patient_jobs[] = {
+    {"1d", "--once-per 2m"},
+    {"1d", "--overdue 1h"},
+    {"1d --on-success", "--overdue 1h"},
+    {"1d --on-success", "--once-per 1d --on-success"},
+    {"2m", "-t 1h"}, /* no job, so the wait can outlast the period */
 };
 
-START_TEST(test_key_of_a_running_job)
+START_TEST(test_job_waits_for_another_run)
 {
-    struct command *other = job_start(second, other_jobs[_i].other_options, "web");
-    struct command *job = start_job(other_jobs[_i].options, WORK);
+    pass_to_even_minute();
+    struct command *holder = job_start(second, patient_jobs[_i].holder, "web");
+    struct command *job = start_with_period(first, patient_jobs[_i].job, KEYS);
     AWAIT(scene_stat("claims_waiting") > 0);
-    pass_in_steps(MINUTE_MS);
-    if (other_jobs[_i].waits) {
-        job_finish(other, 0);
-        job_expect_end(job, 0, "worked\n");
-    } else {
-        expect_endless_wait(job, "web");
-        job_finish(other, 0);
-    }
+    pass_in_steps(2 * MINUTE_MS);
+    job_finish(holder, 1);
+    job_expect_end(job, 0, "worked\n");
 }
 END_TEST
 
@@ -329,9 +354,9 @@ Suite *test_rlock_job_keys_suite(void)
     tcase_add_loop_test(tcase, test_job_waits_silently_for_a_holder, 0, 2);
     tcase_add_loop_test(tcase, test_job_that_stops_waiting_has_failed, 0, COUNT(failed_waits));
     tcase_add_test(tcase, test_max_hold_includes_the_wait);
-    tcase_add_test(tcase, test_jobs_that_name_each_other_do_not_deadlock);
+    tcase_add_loop_test(tcase, test_jobs_that_name_each_other_do_not_deadlock, 0, COUNT(pairs));
     tcase_add_test(tcase, test_job_does_not_wait_out_its_period_for_a_cooldown);
-    tcase_add_loop_test(tcase, test_key_of_a_running_job, 0, COUNT(other_jobs));
+    tcase_add_loop_test(tcase, test_job_waits_for_another_run, 0, COUNT(patient_jobs));
     tcase_add_test(tcase, test_command_gets_all_keys);
     tcase_add_loop_test(tcase, test_loss_of_any_key_fails_the_job, 0, COUNT(lost_keys));
     tcase_add_test(tcase, test_both_locks_survive_a_restart);

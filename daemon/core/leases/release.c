@@ -192,11 +192,6 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
     if (lease->must_restore) {
         return true;
     }
-    /* The release only checks that the rest is still there, so no holder needs to be waited for. */
-    if (lease->release->is_rest_restored && lease_is_believed(lease, broker->now_ms) &&
-        lease_rests(lease, lease->release->believed_until_ms)) {
-        return true;
-    }
     return broker_is_due(broker, lease->release->believed_until_ms) &&
            !arrival_delays_release(broker, lease);
 }
@@ -322,7 +317,6 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     arrival_on_release_answered(broker, lease, outcome);
     switch (outcome->answer) {
     case ANSWER_OURS:
-        lease->release->is_rest_restored |= outcome->is_restore;
         broker->stats->handoffs += outcome->others_wait;
         pending_reply_answer_unlocks(broker, lease);
         release_succeeded(broker, lease, outcome);

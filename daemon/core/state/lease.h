@@ -148,13 +148,12 @@ struct lease_command {
 /* The data of a RELEASING lease. */
 struct lease_release {
     enum release_stage stage;
-    bool is_rest_restored; /* a restored rest has replaced the lease in Redis; not saved */
     /* A holder might rely on the lease until this time, so the release is not sent earlier. */
     int64_t believed_until_ms;
     /* When the lease needs no release any more; DEADLINE_NEVER: unknown. */
     int64_t over_at_ms;
-    int64_t pause_ms; /* the pause after the last failed release; 0: no release has failed */
-    int64_t gap_ms;   /* how long the key is left free before it is offered; 0: no gap */
+    int64_t pause_ms;   /* the pause after the last failed release; 0: no release has failed */
+    int64_t gap_ms;     /* how long the key is left free before it is offered; 0: no gap */
     struct lease *next; /* in key->releasing */
 };
 

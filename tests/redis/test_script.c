@@ -816,16 +816,16 @@ START_TEST(test_alone)
     /* It is given back, and rests; to say so again is no error. */
     DO("SET %s mine PX 90000", KEY);
     for (int i = 0; i < 2; i++) {
-        ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 5000", "mine"), "ours");
+        ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 %s", "mine", "5000 6000"), "ours");
         redisReply *reply = run("GET %s", KEY);
-        ck_assert_str_eq(reply->str, "rlockd:resting/mine");
+        ck_assert_str_eq(reply->str, "rlockd:resting/mine 6000");
         freeReplyObject(reply);
     }
     ck_assert_int_le(run_integer("PTTL %s", KEY), 5000);
     /* A repetition corrects a late release, but a late repetition prolongs nothing. */
     DO("PEXPIRE %s 900000", KEY);
-    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 300000", "mine"), "ours");
-    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 400000", "mine"), "ours");
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 %s", "mine", "300000 6000"), "ours");
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 %s", "mine", "400000 6000"), "ours");
     ck_assert_int_le(run_integer("PTTL %s", KEY), 300000);
     /* A daemon with an outdated journal does not know of the rest. */
     ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 0", "mine"), "taken");

@@ -122,9 +122,11 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
     }
     lease->late_ms = oracle_later(lease->late_ms, late_ms);
     if (call->kind == CALL_UNLOCK && !executed->is_orphan) {
-        /* A restore never shortens the rest that has survived a restart of Redis. */
-        lease->release_late_ms =
-            oracle_later(late_ms, call->is_restore ? lease->release_late_ms : 0);
+        /* A restore never shortens the rest that has survived a restart of Redis, and a release
+         * never shortens a restored rest, which has no length. */
+        const struct model_entry *entry = oracle_find_entry(oracle, call->key);
+        bool keeps_end = call->is_restore || (entry != NULL && strchr(entry->value, ' ') == NULL);
+        lease->release_late_ms = oracle_later(late_ms, keeps_end ? lease->release_late_ms : 0);
     }
     /* A proxy can deliver an acquire of a closed connection after the release, and so create the
      * key again, for as long as that acquire asks. */

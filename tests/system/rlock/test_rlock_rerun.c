@@ -13,6 +13,8 @@
 #include "tests/lib/skip.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sysexits.h>
 
 Suite *test_rlock_rerun_suite(void);
@@ -141,6 +143,35 @@ START_TEST(test_ended_cooldown_is_not_restored)
     probe_do(scene.probe, "CLIENT KILL TYPE normal");
     job_await_state(second, "job", "failed");
     job_expect_end(job_start_line(second, WORK), 0, "worked\n");
+}
+END_TEST
+
+/* A daemon that has missed the end of its cooldown restores it in the place of the next holder. The
+ * key must stay locked for as long as that holder relies on it, also after the daemon's check. */
+START_TEST(test_restored_cooldown_keeps_the_time_of_a_holder)
+{
+    job_expect_end(job_start_line(first, "rlock run --at-least 1m job true"), 0, "");
+    scene_stop_clock();
+    idle_await();
+    probe_do(scene.probe, "DEL job");
+    struct client *holder = client_open(second->socket_path);
+    (void)client_lock(holder, "job");
+    rlockd_signal(first, SIGSTOP);
+    probe_do(scene.probe, "FLUSHALL");
+    probe_do(scene.probe, "CLIENT KILL TYPE normal");
+    scene_wait_ms(1000);
+    AWAIT(probe_has(scene.probe, "job"));
+    rlockd_signal(first, SIGCONT);
+    scene_wait_ms(1000);
+    char *text = probe_get(scene.probe, "job");
+    ck_assert_ptr_nonnull(strstr(text, "resting"));
+    free(text);
+
+    probe_do(scene.probe, "CLIENT KILL TYPE pubsub");
+    scene_wait_ms(1000);
+    scene_await_subscriptions(2);
+    idle_await();
+    ck_assert_int_gt(probe_ttl_ms(scene.probe, "job"), MINUTE_MS);
 }
 END_TEST
 
@@ -391,6 +422,7 @@ Suite *test_rlock_rerun_suite(void)
     tcase_add_loop_test(tcase, test_job_of_a_library_runs_once_more, 0, 2);
     tcase_add_loop_test(tcase, test_free_key_is_a_success, 0, COUNT(free_keys));
     tcase_add_loop_test(tcase, test_ended_cooldown_is_not_restored, 0, 2);
+    tcase_add_test(tcase, test_restored_cooldown_keeps_the_time_of_a_holder);
     tcase_add_test(tcase, test_waiter_gets_the_key_at_once);
     tcase_add_loop_test(tcase, test_end_in_flight_is_awaited, 0, COUNT(late_parts));
     tcase_add_loop_test(tcase, test_job_can_run_again_after_max_hold, 0, 2);

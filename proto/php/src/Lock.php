@@ -47,6 +47,7 @@ final class Lock
      * @throws LostException if the lock was lost. An exception of $work takes precedence. $work is
      *     not called if the lock was released before, or belongs to the parent of this process.
      * @throws UnavailableException if that is unknown, although $work has finished
+     * @throws \LogicException if $work returns a generator, which would run after the release
      */
     public function run(callable $work): mixed
     {
@@ -54,6 +55,7 @@ final class Lock
         $hasReturned = false;
         try {
             $result = $work($this);
+            $this->refuseGenerator($result);
             $hasReturned = true;
         } finally {
             // A fiber that is destroyed during the work runs this block, but no `catch`.
@@ -87,6 +89,15 @@ final class Lock
                 $this->request->exitStatus = $status;
             }
         });
+    }
+
+    /** @internal Throws if the result of work under this lock is work that is yet to be done. */
+    public function refuseGenerator(mixed $result): void
+    {
+        if ($result instanceof \Generator) {
+            $problem = 'a generator would run after the release: acquire the lock inside it';
+            throw new \LogicException(Keys::append($problem, $this->request->keys()));
+        }
     }
 
     /**

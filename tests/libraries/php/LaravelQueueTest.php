@@ -122,6 +122,20 @@ final class LaravelQueueTest extends LaravelStage
         self::assertStringContainsString('UnavailableException', $this->log());
     }
 
+    /** An outer middleware gets the result of the job, and could iterate over it. */
+    public function testAJobThatIsAGeneratorIsRefused(): void
+    {
+        $this->schedule('$schedule->call(function () {
+            $middleware = new Rlock\Laravel\WithoutOverlapping(7);
+            try { [...$middleware->handle(new ShipOrder(7), fn () => yield print("ran\n"))]; }
+            catch (LogicException $refusal) { echo $refusal->getMessage(), "\n"; }
+            fgets(STDIN);
+        });');
+        $scheduler = $this->artisan($this->one, 'schedule:run', '-q');
+        self::assertStringContainsString('generator', $scheduler->line());
+        $this->two->awaitRelease(self::PREFIX . 'laravel-queue-overlap:ShipOrder:7');
+    }
+
     public function testALossIsReportedWithoutRepeatingTheJob(): void
     {
         $this->dispatch('new ShipOrder(7)');

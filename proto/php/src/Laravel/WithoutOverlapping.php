@@ -52,6 +52,7 @@ class WithoutOverlapping extends CacheMiddleware
         $hasReturned = false;
         try {
             $result = $next($job);
+            $lock->refuseGenerator($result);
             $hasReturned = true;
             return $result;
         } finally {

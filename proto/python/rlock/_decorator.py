@@ -7,6 +7,7 @@ import contextlib
 import functools
 import inspect
 import sys
+import types
 from typing import Any, Callable, Dict, List, Tuple
 
 Function = Callable[..., Any]
@@ -14,6 +15,14 @@ MakeLock = Callable[[Tuple[Any, ...], Dict[str, Any]], Any]  # gets the argument
 
 # The test of asyncio also knows mocks and marked functions. Python 3.14 deprecates it.
 _is_coroutine_function = (inspect if sys.version_info >= (3, 14) else asyncio).iscoroutinefunction
+
+_LATER_WORK = (
+    types.CoroutineType,
+    types.GeneratorType,
+    types.AsyncGeneratorType,
+    contextlib._GeneratorContextManager,
+    contextlib._AsyncGeneratorContextManager,
+)
 
 
 def _is_kind(function: Function, test: Callable[[Any], bool]) -> bool:
@@ -29,11 +38,16 @@ def is_generator(function: Function) -> bool:
     return any(_is_kind(function, test) for test in tests)
 
 
-def refuse_coroutine(function: Function, result: object) -> None:
-    """Raises if a plain function has only created its work, which would run without the lock."""
+def refuse_later_work(function: Function, result: object) -> None:
+    """Raises if a function has only created its work, which would run without the lock."""
+    if not isinstance(result, _LATER_WORK):
+        return
     if inspect.iscoroutine(result):
         result.close()
-        raise TypeError(f"the work of {function} begins later: lock the function that it wraps")
+    raise TypeError(
+        f"the work of {function} begins later, after the release, because it has returned"
+        f" {result!r}: finish the work before the return, or lock the function that it wraps"
+    )
 
 
 def decorate(function: Function, make_lock: MakeLock) -> Function:
@@ -59,7 +73,7 @@ def _wrap_function(function: Function, make_lock: MakeLock) -> Function:
     def locked(*args: Any, **kwargs: Any) -> Any:
         with make_lock(args, kwargs):
             result = function(*args, **kwargs)
-        refuse_coroutine(function, result)
+        refuse_later_work(function, result)
         return result
 
     return locked
@@ -68,7 +82,9 @@ def _wrap_function(function: Function, make_lock: MakeLock) -> Function:
 def _wrap_coroutine(function: Function, make_lock: MakeLock) -> Function:
     async def locked(*args: Any, **kwargs: Any) -> Any:
         async with make_lock(args, kwargs):
-            return await function(*args, **kwargs)
+            result = await function(*args, **kwargs)
+        refuse_later_work(function, result)
+        return result
 
     return locked
 

@@ -4,6 +4,7 @@
 
 import asyncio
 import contextlib
+import functools
 import gc
 import threading
 import unittest
@@ -165,6 +166,29 @@ class Decorator(Case):
         with self.assertRaisesRegex(TypeError, "begins later"):
             locked(lambda: work())()
         self.assertEqual(has_run, [])
+
+    def test_work_that_is_only_returned(self):
+        def steps():
+            yield self.fail("this runs without the lock")
+
+        async def steps_async():
+            yield self.fail("this runs without the lock")
+
+        async def hand_over(make):
+            return make()
+
+        managers = [contextlib.contextmanager(steps), contextlib.asynccontextmanager(steps_async)]
+        for make in (steps, steps_async, functools.partial(asyncio.sleep, 0), *managers):
+            with self.subTest(make), self.assertRaisesRegex(TypeError, "begins later"):
+                locked(lambda: make())()
+            with self.subTest(make), self.assertRaisesRegex(TypeError, "begins later"):
+                asyncio.run(locked(hand_over)(make))
+
+    def test_partial_of_a_generator(self):
+        def steps(key):
+            yield state(key)
+
+        self.assertEqual(list(locked(functools.partial(steps, "k"))()), ["held"])
 
 
 if __name__ == "__main__":

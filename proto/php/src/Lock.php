@@ -51,9 +51,9 @@ final class Lock
      */
     public function run(callable $work): mixed
     {
-        $this->requireOwnership();
         $hasReturned = false;
         try {
+            $this->requireOwnership();
             $result = $work($this);
             $this->refuseGenerator($result);
             $hasReturned = true;
@@ -81,6 +81,7 @@ final class Lock
         $this->run(function () use ($work): void {
             $status = Request::JOB_FAILED;
             try {
+                $this->request->isHandedOut = true;
                 if ($work($this) instanceof \Generator) {
                     throw new \LogicException('a job cannot be a generator: nothing would run it');
                 }
@@ -190,15 +191,16 @@ final class Lock
      */
     public function release(): void
     {
-        if ($this->request->isJob() && $this->request->exitStatus === null) {
+        $request = $this->request;
+        if ($request->isJob() && $request->isHandedOut && $request->exitStatus === null) {
             return;
         }
         try {
-            if ($this->session->has($this->request)) {
-                $this->session->release($this->request);
+            if ($this->session->has($request)) {
+                $this->session->release($request);
             }
         } catch (RlockException $failure) {
-            throw $failure->addKeys($this->request->keys());
+            throw $failure->addKeys($request->keys());
         }
     }
 

@@ -62,7 +62,8 @@ struct user {
     uint64_t n_delays; /* how often the user waited while others had their turns */
     int64_t delays_since_ms;
     uint32_t n_delays_since;
-    char *name; /* see account_name(); NULL: nobody has asked */
+    int64_t must_confirm_until_ms; /* see account_must_confirm() */
+    char *name;                    /* see account_name(); NULL: nobody has asked */
     struct log_limit log_limits[USER_LOGS_MAX];
     bool is_idle;             /* the user is in user_set.idle */
     int64_t idle_since_ms;    /* when the user entered user_set.idle */

@@ -107,6 +107,7 @@ void named_reply_withdrawn(struct request *request, const struct fx_reply *reply
     rpc_print_open(&print, request->wire_id, "result");
     print_literal(&print, "{\"cancelled\":true");
     message_print_cause(&print, reply->last_error);
+    print_flag(&print, "foreign", reply->is_foreign && reply->last_error == NULL);
     print_buf_close(out, &print);
     named_reply_close(request, out);
 }

@@ -32,9 +32,9 @@ static const struct notice_loss {
          "the force_unlock line in the log of the administrator's host names the user"},
     [ENDING_MAX_HOLD] = {"the lock reached its maximum hold time", LOG_LEVEL_NOTICE,
                          "held for longer than max_hold allows"},
-    [ENDING_TTL] =
-        {"the ttl expired, and the lock was not renewed", LOG_LEVEL_NOTICE,
-         "automatic renewal is off, and the client did not refresh the lock within its ttl"},
+    [ENDING_TTL] = {"the ttl expired, and the lock was not renewed", LOG_LEVEL_NOTICE,
+                    "the client did not refresh the lock within its lifetime, or within a ttl "
+                    "without renewals"},
     [ENDING_SHUTDOWN] = {"the daemon is stopping", 0, NULL},
 };
 
@@ -48,6 +48,22 @@ static void notice_log_lost(struct session *session, const struct fx_notice *not
                     text_quotable(notice->key, notice->key_len, key), notice->fence,
                     trace_ending(notice->reason), notice->held_ms, loss->hint);
     }
+}
+
+void notice_handle_late_loss(struct session_set *sessions, const struct fx_notice *notice)
+{
+    struct user *user = account_note_late_loss(sessions->users, notice->user_id);
+    struct log_limit *limit = account_log_limit(user, ACCOUNT_LOG_LOST, LOG_LEVEL_WARNING);
+    char key[TEXT_SAFE_CAP];
+    if (limit == NULL) {
+        return;
+    }
+    log_due(limit, LOG_LEVEL_WARNING,
+            "lost key=\"%s\" fence=%" PRId64 " reason=%s uid=%" PRIu32 " hint=\"found after the "
+            "release, so the holder was not notified; do not keep data in Redis under the name of "
+            "a lock; for an hour, this user's releases wait for Redis and report such a loss\"",
+            text_quotable(notice->key, notice->key_len, key), notice->fence,
+            trace_ending(notice->reason), notice->user_id);
 }
 
 /* A detached lock has no client that could confirm the loss, so the key is unlocked here. The ping

@@ -13,3 +13,5 @@
  * the daemon reacts to its loss in the holder's place. */
 void notice_send(struct session_set *sessions, enum effect_kind kind,
                  const struct fx_notice *notice);
+/* Handles FX_LOST_LATE. */
+void notice_handle_late_loss(struct session_set *sessions, const struct fx_notice *notice);

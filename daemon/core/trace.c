@@ -102,6 +102,9 @@ static void trace_terms(struct buf *out, const struct terms *terms)
     if (terms->at_least_ms > 0) {
         buf_printf(out, " at least %" PRId64, terms->at_least_ms);
     }
+    if (terms->lifetime_ms > 0) {
+        buf_printf(out, " lifetime %" PRId64, terms->lifetime_ms);
+    }
     if (terms->once_per_ms != 0) {
         buf_printf(out, " once per %" PRId32 " outage %" PRId32, terms->once_per_ms,
                    terms->outage_wait_ms);
@@ -127,6 +130,10 @@ static void trace_asked(struct buf *out, const struct event *event)
         trace_terms(out, &event->claim.terms);
     } else if (event->kind == EV_UNLOCK && event->unlock.at_least_ms > 0) {
         buf_printf(out, " at least %" PRId64, event->unlock.at_least_ms);
+    } else if (event->kind == EV_UNLOCK && event->unlock.is_unused) {
+        buf_printf(out, " unused");
+    } else if (event->kind == EV_REFRESH && event->refresh.lifetime_ms > 0) {
+        buf_printf(out, " lifetime %" PRId64, event->refresh.lifetime_ms);
     }
 }
 
@@ -226,7 +233,7 @@ static const char *const trace_words[] = {
     [FX_AT_RISK] = "at_risk",     [FX_SAFE] = "safe",           [FX_RENEWED] = "renewed",
     [FX_WANTED] = "wanted",       [FX_LOST] = "lost",           [FX_ENDED] = "ended",
     [FX_NOTED] = "noted",         [FX_RESPOND] = "respond",     [FX_REPEATED] = "repeated",
-    [FX_SPLIT] = "split",         [FX_RESERVED] = "reserved",
+    [FX_SPLIT] = "split",         [FX_RESERVED] = "reserved",   [FX_LOST_LATE] = "lost late",
 };
 
 static void trace_word(struct buf *out, enum effect_kind kind, const char *key, size_t key_len)
@@ -339,7 +346,7 @@ static void trace_notice(struct buf *out, enum effect_kind kind, const struct fx
         buf_printf(out, " lost at %" PRId64, notice->lost_at_ms);
     } else if (kind == FX_SAFE || kind == FX_RENEWED) {
         buf_printf(out, " until %" PRId64, notice->valid_until_ms);
-    } else if (kind == FX_LOST || kind == FX_ENDED) {
+    } else if (kind == FX_LOST || kind == FX_LOST_LATE || kind == FX_ENDED) {
         buf_printf(out, " (%s)", trace_endings[notice->reason]);
     }
 }
@@ -395,6 +402,7 @@ void trace_effect(struct buf *out, const struct effect *effect)
     case FX_ENDED:
     case FX_NOTED:
     case FX_RESERVED:
+    case FX_LOST_LATE:
         trace_notice(out, effect->kind, &effect->notice);
         break;
     default:

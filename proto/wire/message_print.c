@@ -167,6 +167,7 @@ void message_print_error(struct print *print, struct rpc_id id, const struct mes
     }
     message_print_foreign(print, "type", error->type, PRINT_NAME_MAX);
     print_json(print, "holder", error->holder);
+    print_flag(print, "foreign", error->is_foreign);
     print_literal(print, "}}");
     rpc_print_close(print);
 }

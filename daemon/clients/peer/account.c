@@ -18,9 +18,10 @@
 
 enum {
     ACCOUNT_OVERFLOW_UID = 65534,
-    ACCOUNT_KEEP_MS = 60000,   /* no limit below looks further back */
+    ACCOUNT_KEEP_MS = 60000,   /* no limit of log lines looks further back */
     ACCOUNT_DELAYS_MANY = 100, /* this many within ACCOUNT_DELAYS_MS are logged */
     ACCOUNT_DELAYS_MS = 1000,
+    ACCOUNT_CONFIRM_MS = 3600 * 1000,
 };
 
 static const struct account_log_rate {
@@ -65,9 +66,29 @@ void account_close(struct user_set *set, struct user *user)
     user->is_idle = true;
     user->idle_since_ms = clock_now_ms();
     DL_APPEND(set->idle, user); /* the list takes over the session's reference */
-    while (set->idle->idle_since_ms <= user->idle_since_ms - ACCOUNT_KEEP_MS) {
-        account_forget(set, set->idle);
+    struct user *oldest;
+    while ((oldest = set->idle)->idle_since_ms <= user->idle_since_ms - ACCOUNT_KEEP_MS) {
+        if (account_must_confirm(oldest)) {
+            oldest->idle_since_ms = user->idle_since_ms;
+            DL_DELETE(set->idle, oldest);
+            DL_APPEND(set->idle, oldest);
+        } else {
+            account_forget(set, oldest);
+        }
     }
+}
+
+struct user *account_note_late_loss(struct user_set *set, uid_t uid)
+{
+    struct user *user = account_open(set, uid);
+    user->must_confirm_until_ms = clock_now_ms() + ACCOUNT_CONFIRM_MS;
+    account_close(set, user); /* a user without sessions stays in the idle list */
+    return user;
+}
+
+bool account_must_confirm(const struct user *user)
+{
+    return user->must_confirm_until_ms != 0 && clock_now_ms() < user->must_confirm_until_ms;
 }
 
 void account_forget_all(struct user_set *set)

@@ -35,6 +35,11 @@ void account_close(struct user_set *set, struct user *user);
 /* Forgets users without sessions. */
 void account_forget_all(struct user_set *set);
 
+/* A lock of the user was lost, and the reply to its unlock came too early to say so. For the next
+ * hour, Redis must confirm each of the user's unlocks; see core/turns/linger.h. Returns the user. */
+struct user *account_note_late_loss(struct user_set *set, uid_t uid);
+bool account_must_confirm(const struct user *user);
+
 /* Like log_is_due(), for the user's lines of that kind. Returns the limit for log_due(), or NULL if
  * there is to be no line. */
 struct log_limit *account_log_limit(struct user *user, enum account_log kind, enum log_level level);

@@ -121,7 +121,7 @@ static void multi_lock_give_back(struct broker *broker, struct multi_lock *multi
     multi_lock_free(broker, multi_lock);
 }
 
-/* All keys are granted: their ttl, max_hold and at_least_ms count from now on. */
+/* All keys are granted: their ttl, max_hold, lifetime and at_least_ms count from now on. */
 static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lock)
 {
     for (size_t i = 0; i < multi_lock->n_claims; i++) {

@@ -163,8 +163,10 @@ static void named_events_withdraw(struct broker *broker, struct claim *first,
 {
     struct claim *last = first->multi_lock != NULL ? multi_lock_last(first->multi_lock) : first;
     const char *last_error = "Redis has not confirmed all keys yet";
+    bool is_foreign = false;
     if (last->state == CLAIM_WAITING) {
         last_error = key_obstacle(broker, last);
+        is_foreign = key_is_foreign(last->key);
         key_refuse_claim(broker, last, REFUSED_CANCELLED);
     } else {
         emit_refused_claim(broker, last, REFUSED_CANCELLED);
@@ -173,6 +175,7 @@ static void named_events_withdraw(struct broker *broker, struct claim *first,
     struct fx_reply *reply = emit_reply(broker, FX_CANCELLED, from);
     reply->cancelled = true;
     reply->last_error = last_error;
+    reply->is_foreign = is_foreign;
 }
 
 static void named_events_release(struct broker *broker, struct claim *first,
@@ -191,6 +194,11 @@ void named_events_unlock(struct broker *broker, const struct ev_unlock *asked)
 {
     const struct ev_request *from = &asked->from;
     struct claim *first = named_events_find(broker, from);
+    if (asked->is_unused) {
+        for (const struct claim *claim = first; claim != NULL; claim = claim->next_of_lock) {
+            grant_drop_cooldown(claim);
+        }
+    }
     switch (named_lock_state(first)) {
     case LOCK_WAITING:
         named_events_withdraw(broker, first, from);

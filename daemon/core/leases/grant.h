@@ -28,6 +28,12 @@ void grant_restart_age(struct broker *broker, struct claim *grant);
  */
 void grant_end(struct broker *broker, struct claim *grant, enum ending ending);
 
+/* Keeps an exclusive key locked after the grant's end, until that time at least. */
+void grant_set_cooldown(const struct broker *broker, const struct claim *grant, int64_t until_ms);
+/* Cancels the cooldown that has begun with the grant, because no work was done under it. The caller
+ * then ends the grant. A claim that is not a reported grant has no cooldown yet. */
+void grant_drop_cooldown(const struct claim *grant);
+
 /* Ends all grants, in the order in which they were granted, since their lease is over. */
 void grant_end_all(struct broker *broker, struct key *key, enum ending ending);
 
@@ -45,7 +51,7 @@ void grant_set_bounds(struct broker *broker, struct claim *grant);
  * next deadline, and touches the key. */
 void grant_changed(struct broker *broker, struct claim *grant);
 
-/* Ends the grants whose max_hold or ttl has expired, and warns holders if the lease is at risk. */
+/* Ends the grants whose max_hold, ttl or lifetime has expired, and warns holders if the lease is at risk. */
 void grant_settle_all(struct broker *broker, struct key *key);
 
 /* Tells holders that have asked for it when somebody begins to wait for the key, here or on another

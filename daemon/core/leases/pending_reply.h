@@ -24,6 +24,7 @@ struct pending_reply {
     int64_t fence;                     /* of the grant */
     int64_t held_ms, resting_ms;       /* UNLOCK */
     bool can_be_early;                 /* UNLOCK: the holder accepts an early reply; not saved */
+    bool must_confirm;                 /* UNLOCK: as in ev_unlock; not saved */
     bool is_sent;                      /* REFRESH: the renewal under way answers it */
     struct claim *grant;               /* REFRESH: the grant with that fence; otherwise NULL */
     struct pending_reply *prev, *next; /* in lease->pending_replies */
@@ -43,6 +44,8 @@ void pending_reply_settle(struct broker *broker, struct lease *lease);
 void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease);
 /* Whether replies are pending, and each is for an unlock that accepts an early reply. */
 bool pending_reply_all_can_be_early(const struct lease *lease);
+/* Whether an unlock waits whose reply must not precede the release. */
+bool pending_reply_must_confirm(const struct lease *lease);
 /* The lease is about to be released: answers the unlocks that accept an early reply. */
 void pending_reply_answer_early(struct broker *broker, struct lease *lease);
 /* The lease will not be passed on or given back: unlocks are refused. `why` is for not_held,

@@ -133,6 +133,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
     int64_t pause_ms = last_ms == 0 ? timing_renew_pause(lease->ttl_ms) : last_ms * 2;
     pause_ms = restore_pause_ms(broker, lease, lease->command, pause_ms);
     lease_end_command(lease);
+    linger_end_check(lease); /* Redis might have executed this release */
     if (lease->release->gap_ms > 0) {
         lease->release->gap_ms = pause_ms = 0;
     }
@@ -223,6 +224,7 @@ bool release_settle(struct broker *broker, struct lease *lease)
     }
     /* The release found nothing, because the lock had been lost before. */
     if (lease->presence == PRESENCE_LOST) {
+        linger_on_lost(broker, lease);
         pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->loss, NULL);
         release_forget(broker, lease);
         return false;
@@ -319,13 +321,14 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     case ANSWER_OURS:
         broker->stats->handoffs += outcome->others_wait;
         pending_reply_answer_unlocks(broker, lease);
+        linger_end_check(lease);
         release_succeeded(broker, lease, outcome);
         return;
     case ANSWER_TAKEN:
     case ANSWER_GONE:
         broker->stats->handoffs += outcome->others_wait;
-        /* An unlock wants to know whether it had the lock, or the rest must be restored. */
-        if (lease->pending_replies != NULL ||
+        /* It matters whether the last holder still had the lock, or the rest must be restored. */
+        if (lease->pending_replies != NULL || linger_is_unchecked(lease) ||
             (lease_rests(lease, broker->now_ms) && !outcome->is_restore)) {
             lease_end_command(lease);
             recovery_question(broker, lease, why);

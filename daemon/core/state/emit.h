@@ -67,3 +67,5 @@ void emit_notice(struct broker *broker, enum effect_kind kind, const struct clai
 void emit_notice_again(struct broker *broker, enum effect_kind kind, const struct claim *grant);
 
 void emit_departed(struct broker *broker, uint64_t session_id);
+/* Reports that the last holder of the lease has lost its lock unknowingly; see linger.h. */
+void emit_lost_late(struct broker *broker, const struct lease *lease);

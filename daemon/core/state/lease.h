@@ -241,6 +241,12 @@ struct lease {
     /* The end of USE_LINGERING if the lease only waits for a joint release (linger.h); otherwise 0.
      * It is not saved, so the next run of the daemon releases such a lease at once. */
     int64_t joint_release_at_ms;
+    /* The last unlock, until Redis has shown whether its holder still had the key (linger.h). It is
+     * not saved. */
+    struct {
+        int64_t fence; /* of its grant; 0: there is no such unlock */
+        uint32_t user_id;
+    } unchecked;
 };
 
 /* The memory that a user pays for a lease. The last term is for the lease's value in the store, and

@@ -9,6 +9,7 @@
 #include "daemon/core/turns/linger.h"
 
 #include "daemon/core/leases/pending_reply.h"
+#include "daemon/core/state/emit.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/key_usage.h"
 #include "daemon/core/state/route.h"
@@ -122,6 +123,7 @@ void linger_on_confirmed(const struct broker *broker, struct lease *lease,
 {
     /* Without inquiries, a try that overtakes the release would be refused. */
     lease->fresh_until_ms = outcome->hears_inquiries ? broker->now_ms + LINGER_FRESH_MS : 0;
+    linger_end_check(lease);
 }
 
 bool linger_accepts_early_reply(const struct claim *grant, const struct ev_unlock *unlock)
@@ -135,7 +137,7 @@ bool linger_accepts_early_reply(const struct claim *grant, const struct ev_unloc
     if (!grant->terms.auto_refresh) {
         return false;
     }
-    return !unlock->forbids_early_reply;
+    return !unlock->forbids_early_reply && !unlock->must_confirm;
 }
 
 bool linger_allows_early_reply(const struct broker *broker, const struct lease *lease)
@@ -157,6 +159,37 @@ bool linger_allows_early_reply(const struct broker *broker, const struct lease *
         return false;
     }
     return broker->now_ms < lease->fresh_until_ms;
+}
+
+void linger_on_unlock(const struct claim *grant)
+{
+    struct lease *lease = grant->key->lease;
+    lease->unchecked.fence = grant->fence;
+    lease->unchecked.user_id = grant->user->id;
+}
+
+bool linger_is_unchecked(const struct lease *lease)
+{
+    /* A pending unlock reports the loss itself. */
+    if (lease->unchecked.fence == 0 || lease->pending_replies != NULL) {
+        return false;
+    }
+    /* An administrator or this daemon has taken the lease out of Redis. */
+    return lease->use != USE_REVOKED && !lease_has_no_permits(lease);
+}
+
+void linger_end_check(struct lease *lease)
+{
+    lease->unchecked.fence = 0;
+}
+
+void linger_on_lost(struct broker *broker, struct lease *lease)
+{
+    /* After the end of its validity, the lease might simply have expired. */
+    if (linger_is_unchecked(lease) && broker->now_ms < lease->times.valid_until_ms) {
+        emit_lost_late(broker, lease);
+    }
+    linger_end_check(lease);
 }
 
 void linger_end(struct broker *broker, struct lease *lease)

@@ -22,6 +22,10 @@
  * for Redis. Until Redis has executed the release, other hosts see a lease that lingers. An early
  * reply cannot report that the key was deleted or overwritten, so not every holder accepts one.
  *
+ * The daemon still learns of such a loss, from the release or the next renewal, and reports it with
+ * FX_LOST_LATE. The usual cause is a program that keeps its data under the name of its lock, and so
+ * loses each of its locks. Its next unlocks therefore have `must_confirm` (clients/peer/account.h).
+ *
  * On a busy host, the leases with an early reply linger until a joint release, so that one call of
  * a script releases them all. The host is busy if two early replies are less than 10 ms apart:
  *
@@ -52,6 +56,15 @@ bool linger_accepts_early_reply(const struct claim *grant, const struct ev_unloc
 /* Whether the unlocks of a lease that is about to be released can be answered before the
  * release. */
 bool linger_allows_early_reply(const struct broker *broker, const struct lease *lease);
+
+/* Records that the grant is being unlocked. */
+void linger_on_unlock(const struct claim *grant);
+/* Whether the last holder was told of a successful unlock that Redis has not checked yet. */
+bool linger_is_unchecked(const struct lease *lease);
+/* No later answer of Redis says anything about the last holder. */
+void linger_end_check(struct lease *lease);
+/* A roll call has shown that the lease was deleted or overwritten. */
+void linger_on_lost(struct broker *broker, struct lease *lease);
 
 /* The lease is used again, or ends. Does nothing if it does not linger. */
 void linger_end(struct broker *broker, struct lease *lease);

@@ -245,6 +245,7 @@ static void world_take(struct world *world, const struct effect *effect)
     case FX_WANTED:
     case FX_ENDED:
     case FX_NOTED:
+    case FX_LOST_LATE:
     case FX_DEPARTED:
         break;
     case FX_LOST: {

@@ -181,6 +181,17 @@ START_TEST(test_run_counts_for_its_period)
 }
 END_TEST
 
+START_TEST(test_grant_that_was_never_seen_uses_no_period)
+{
+    struct run run = expect_grant(ask(first, HOURLY));
+    job_await_state(second->rlockd, "job", "running");
+    client_call(run.client, "unlock", "{'lock':%d,'had':false,'early_reply':false}", run.id);
+    job_await_state(second->rlockd, "job", "unfinished");
+    finish(expect_grant(ask(_i == 0 ? first : second, HOURLY)), 0);
+    expect_skip(ask(first, HOURLY));
+}
+END_TEST
+
 START_TEST(test_session_has_several_jobs)
 {
     struct run good = expect_grant(ask(first, HOURLY)), bad = good;
@@ -814,6 +825,7 @@ Suite *test_job_locks_suite(void)
     Suite *suite = suite_create("job_locks");
     TCase *tcase = fleet_case(suite, "periods", open_plain);
     tcase_add_loop_test(tcase, test_run_counts_for_its_period, 0, COUNT(endings));
+    tcase_add_loop_test(tcase, test_grant_that_was_never_seen_uses_no_period, 0, 2);
     tcase_add_test(tcase, test_session_has_several_jobs);
     tcase_add_test(tcase, test_unlock_by_key_sets_the_cooldown);
     tcase_add_test(tcase, test_command_shares_the_job);

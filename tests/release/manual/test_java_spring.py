@@ -36,9 +36,14 @@ class Client {{
     {example("java-shedlock")}
     {example("java-laptop")}
 }}
-class ClosedClient {{ @Bean Rlock rlock() {{ return new Rlock(); }} }}
-class DependentPool {{ {example("java-war")} }}
-class Pool {{ {replace(example("java-war"), '@DependsOn("rlock")', "")} }}
+class Pool {{
+    @Bean ThreadPoolTaskScheduler taskScheduler() {{
+        ThreadPoolTaskScheduler scheduler = new ThreadPoolTaskScheduler();
+        scheduler.setWaitForTasksToCompleteOnShutdown(true);
+        scheduler.setAwaitTerminationSeconds(600);
+        return scheduler;
+    }}
+}}
 
 abstract class Backup {{
     @Autowired Rlock rlock;
@@ -47,13 +52,21 @@ abstract class Backup {{
 }}
 class Nightly extends Backup {{ {example("java-job")} }}
 class EverySecond extends Backup {{ {replace(example("java-job"), "0 0 3", "* * *")} }}
+class Guarded {{
+    @Autowired LockProvider provider;
+    @Scheduled(fixedDelay = 3_600_000) void run() {{ // as with @SchedulerLock
+        SimpleLock lock = provider.lock(new LockConfiguration("task", ofHours(1), ZERO)).get();
+        try {{ Page.PAGE.workUninterruptibly("task"); }} finally {{ lock.unlock(); }}
+    }}
+}}
 class Job {{ @Bean Backup backup() {{ return new Nightly(); }} }}
-class Ticks {{
+class Scheduling {{
     @Bean static ScheduledAnnotationBeanPostProcessor enableScheduling() {{
         return new ScheduledAnnotationBeanPostProcessor();
     }}
-    @Bean Backup backup() {{ return new EverySecond(); }}
 }}
+class Ticks extends Scheduling {{ @Bean Backup backup() {{ return new EverySecond(); }} }}
+class GuardedTicks extends Scheduling {{ @Bean Guarded guarded() {{ return new Guarded(); }} }}
 
 /** The arguments name the configurations, in the order in which Spring creates their beans. */
 class Page extends Application {{
@@ -143,35 +156,27 @@ class TestSpring(JavaStage):
         self.start_spring()
         self.check_loss("job", "backup")
 
-    def shut_down_during_the_job(self, configurations):
-        self.start_spring(f"{configurations} Ticks")
-        self.expect_work("job")
+    def check_graceful_shutdown(self, configurations, key):
+        self.start_spring(configurations)
+        self.expect_work(key)
         wait_until(lambda: "the context is ready" in self.read_log())
         self.program.send_signal(signal.SIGTERM)
         self.expect_line(self.program, "waiting for tasks")
-
-    def check_graceful_shutdown(self, configurations):
-        self.shut_down_during_the_job(configurations)
-        self.assertEqual(self.one.inspect("backup")["state"], "held")
+        self.assertEqual(self.one.inspect(key)["state"], "held")
         send(self.program, "return")
         self.assertEqual(self.program.wait(LONG), 128 + signal.SIGTERM)
-        self.await_job("backup", "ok .* exit=0")
 
     def test_a_shutdown_with_the_client_first(self):
-        self.check_graceful_shutdown("Client Pool")
+        self.check_graceful_shutdown("Client Pool Ticks", "backup")
+        self.await_job("backup", "ok .* exit=0")
 
     def test_a_shutdown_with_the_pool_first(self):
-        self.check_graceful_shutdown("Pool Client")
+        """Spring closes the client before it waits for the pool's tasks."""
+        self.check_graceful_shutdown("Pool Client Ticks", "backup")
+        self.await_job("backup", "ok .* exit=0")
 
-    def test_a_war_with_the_client_first(self):
-        self.check_graceful_shutdown("ClosedClient DependentPool")
-
-    def test_a_war_with_the_pool_first(self):
-        self.check_graceful_shutdown("DependentPool ClosedClient")
-
-    def test_without_either_remedy_spring_ends_the_lock_during_the_job(self):
-        self.shut_down_during_the_job("Pool ClosedClient")
-        self.await_job("backup", "failed")
+    def test_shedlock_keeps_the_key_during_a_shutdown(self):
+        self.check_graceful_shutdown("Pool Client GuardedTicks", TASK)
 
     def test_the_laptop_needs_no_daemon(self):
         self.one.daemon.terminate()

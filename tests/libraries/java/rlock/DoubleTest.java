@@ -206,7 +206,6 @@ class DoubleTest extends Fixture {
         assertFalse(lease.isValid());
         waiter.failure(UnavailableException.class);
         assertThrows(IllegalStateException.class, daemon::client);
-        await(() -> Thread.getAllStackTraces().keySet().stream()
-                .noneMatch(thread -> thread.getName().startsWith("rlock-")));
+        awaitEndOfThreads();
     }
 }

@@ -122,7 +122,6 @@ class EventsTest extends Stage {
     private void closeClientsAndAwaitThreads() throws Exception {
         one.client.close();
         two.client.close();
-        await(() -> Thread.getAllStackTraces().keySet().stream()
-                .noneMatch(thread -> thread.getName().startsWith("rlock-")));
+        awaitEndOfThreads();
     }
 }

@@ -122,6 +122,11 @@ abstract class Fixture {
         await(lost);
     }
 
+    static void awaitEndOfThreads() throws Exception {
+        await(() -> Thread.getAllStackTraces().keySet().stream()
+                .noneMatch(thread -> thread.getName().startsWith("rlock-")));
+    }
+
     static void assertContains(String part, String text) {
         assertTrue(text.contains(part), () -> text + " lacks " + part);
     }

@@ -119,10 +119,4 @@ class JobsTest extends Stage {
         await(() -> !warnings.isEmpty());
         assertEquals("the job could not start: " + e.getMessage(), warnings.remove());
     }
-
-    @Test
-    void closingTheClientFailsARun() throws Exception {
-        assertThrows(LostException.class, () -> one.client.runJob("job", DAILY, one.client::close));
-        two.awaitJob("job", "failed");
-    }
 }

@@ -6,10 +6,14 @@ package rlock;
 import static java.time.Duration.ofMillis;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static rlock.Options.DEFAULT;
 
+import java.lang.invoke.MethodHandle;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.MethodType;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -21,7 +25,7 @@ import org.junit.jupiter.api.function.Executable;
 
 /** The contract of java.util.concurrent.locks.Lock. */
 class LockTest extends Stage {
-    private Lock lock;
+    private KeyLock lock;
 
     @BeforeEach
     void obtainLock() {
@@ -45,15 +49,35 @@ class LockTest extends Stage {
         assertTrue(lock.tryLock());
         assertTrue(lock.tryLock(0, TimeUnit.SECONDS));
         for (int depth = 4; depth > 0; depth--) {
+            assertTrue(one.client.obtain("k").isHeldByCurrentThread());
+            assertFalse(spawn(lock::isHeldByCurrentThread).get());
+            assertFalse(two.client.obtain("k").isHeldByCurrentThread());
             assertFalse(spawn(lock::tryLock).get());
             assertFalse(two.client.obtain("k").tryLock());
             spawnAction(lock::unlock).failure(IllegalMonitorStateException.class);
             assertThrows(IllegalMonitorStateException.class, one.client.obtain("other")::unlock);
             lock.unlock();
         }
+        assertFalse(lock.isHeldByCurrentThread());
         assertThrows(IllegalMonitorStateException.class, lock::unlock);
         assertTrue(spawn(lock::tryLock).get());
         assertThrows(UnsupportedOperationException.class, lock::newCondition);
+    }
+
+    @Test
+    void theLocksOfOneKeyAndClientAreEqual() {
+        assertEquals(lock, one.client.obtain("k"));
+        assertEquals(lock.hashCode(), one.client.obtain("k").hashCode());
+        assertEquals(one.client.obtain(7), one.client.obtain("7"));
+        assertNotEquals(lock, one.client.obtain("other"));
+        assertNotEquals(lock, two.client.obtain("k"));
+    }
+
+    @Test
+    void aClassThatWasCompiledForAPlainLockStillLinks() throws Throwable {
+        MethodType type = MethodType.methodType(Lock.class, Object.class);
+        MethodHandle obtain = MethodHandles.publicLookup().findVirtual(Rlock.class, "obtain", type);
+        assertEquals(lock, obtain.invoke(one.client, "k"));
     }
 
     @Test
@@ -157,7 +181,9 @@ class LockTest extends Stage {
         assertThrows(LostException.class, lock::tryLock);
         assertThrows(LostException.class, () -> lock.tryLock(1, TimeUnit.SECONDS));
         lock.unlock();
+        assertTrue(lock.isHeldByCurrentThread(), "a guarded unlock must report the loss");
         assertEquals("forced", assertThrows(LostException.class, lock::unlock).why());
+        assertFalse(lock.isHeldByCurrentThread());
 
         assertFalse(lock.tryLock());
         successor.close();

@@ -15,6 +15,9 @@ final class Actions {
     static final Executor POOL =
             Threads.createPool("rlock-action", Integer.MAX_VALUE, new SynchronousQueue<>());
 
+    /** The session whose close the current thread's action announces, or null. */
+    private static final ThreadLocal<Session> CLOSING = new ThreadLocal<>();
+
     private final Queue<Runnable> due = new ConcurrentLinkedQueue<>();
 
     /** Wraps an action. Other exceptions reach the program's handler for uncaught exceptions. */
@@ -26,6 +29,23 @@ final class Actions {
                 // The action has closed a lost lease.
             }
         };
+    }
+
+    /** Wraps an action that tells the work about the close of its client. */
+    static Runnable announcingClose(Session session, Runnable action) {
+        return () -> {
+            CLOSING.set(session);
+            try {
+                action.run();
+            } finally {
+                CLOSING.remove();
+            }
+        };
+    }
+
+    static boolean isAnnouncingClose(Session session) {
+        // A first look at a ThreadLocal needs memory, which a release must be able to do without.
+        return session.isClosed() && CLOSING.get() == session;
     }
 
     void addAll(List<Runnable> actions) {

@@ -8,6 +8,7 @@ import java.util.Collection;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.atomic.AtomicBoolean;
+import rlock.Workers.Scope;
 
 /**
  * A lock that was granted. It belongs to no thread, so any thread can use or close it.
@@ -20,7 +21,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * The {@code System.Logger} named {@code rlock} also warns when a lease is at risk or lost. A
  * blocked logger does not delay actions, and delays a call by at most 5 seconds for each warning.
  *
- * <p>Neither the garbage collector nor the end of a thread closes a lease.
+ * <p>The garbage collector never closes a lease, and the end of a thread does so only after {@link
+ * Rlock#close}.
  */
 public final class Lease implements AutoCloseable {
     private final Session session;
@@ -35,9 +37,9 @@ public final class Lease implements AutoCloseable {
         fences = request.awaitResult().object("fences");
     }
 
-    static Lease acquire(Session session, Collection<String> keys, Options options)
+    static Lease acquire(Session session, Collection<String> keys, Options options, Scope scope)
             throws InterruptedException {
-        LockRequest request = new LockRequest(session, keys, options);
+        LockRequest request = new LockRequest(session, keys, options, scope);
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
@@ -48,14 +50,15 @@ public final class Lease implements AutoCloseable {
             if (session.getLocked(request::withdraw)) {
                 throw e;
             }
-            // The reply came first. To drop a grant would leave its cooldown without any work.
+            // The reply came first, so the interrupt belongs to the work.
             Thread.currentThread().interrupt();
         }
         return new Lease(session, request);
     }
 
-    static Lease acquireUninterruptibly(Session session, Collection<String> keys, Options options) {
-        LockRequest request = new LockRequest(session, keys, options);
+    static Lease acquireUninterruptibly(
+            Session session, Collection<String> keys, Options options, Scope scope) {
+        LockRequest request = new LockRequest(session, keys, options, scope);
         session.runLocked(() -> session.submit(request));
         return new Lease(session, request);
     }
@@ -77,6 +80,7 @@ public final class Lease implements AutoCloseable {
      * @return the token of that key
      */
     public long fence(String key) {
+        recordWorker();
         if (!fences.has(key)) {
             throw new IllegalArgumentException(Json.format(key) + " is not a key of " + this);
         }
@@ -94,16 +98,19 @@ public final class Lease implements AutoCloseable {
      * @return true if the lock is certainly held at this moment; false is final
      */
     public boolean isValid() {
+        recordWorker();
         return request.awaitConfirmation();
     }
 
     /**
      * Checks whether the lock might soon be lost.
      *
-     * @return true from the warning of {@link #onAtRisk} until the next renewal
+     * @return true from the warning of {@link #onAtRisk} until the next renewal, and for good after
+     *     the warning of {@link Rlock#close}
      */
     public boolean isAtRisk() {
-        return session.getLocked(request.atRisk()::isSet);
+        recordWorker();
+        return session.getLocked(() -> request.atRisk().isSet() || request.closing().isSet());
     }
 
     /**
@@ -120,11 +127,15 @@ public final class Lease implements AutoCloseable {
      * Adds an action for each time that renewals fail until only 40% of the ttl is left. A loss can
      * also come without this warning.
      *
+     * <p>The action also runs if the client is closed while the lease is in use. That run cannot
+     * release the lock under the work: its calls of {@link #close} do nothing.
+     *
      * @param action what prepares the work for a loss
      * @return this lease
      */
     public Lease onAtRisk(Runnable action) {
-        return subscribe(request.atRisk(), action);
+        subscribe(request.atRisk(), action);
+        return subscribe(request.closing(), Actions.announcingClose(session, action));
     }
 
     /**
@@ -178,6 +189,7 @@ public final class Lease implements AutoCloseable {
      * @throws IllegalStateException if the lock is not exclusive, or the lease is closed
      */
     public void rest(Duration atLeast) {
+        recordWorker();
         // The daemon would refuse such a release as a whole, and so keep the lock.
         long atLeastMs = Arguments.toMillis("rest", atLeast, Options.COOLDOWN_MAX);
         if (request.options().has("mode") || request.options().has("limit")) {
@@ -198,6 +210,9 @@ public final class Lease implements AutoCloseable {
      */
     @Override
     public void close() {
+        if (Actions.isAnnouncingClose(session)) {
+            return;
+        }
         try {
             if (!isClosed.getAndSet(true)) {
                 session.getLocked(request::release).awaitOutcome();
@@ -209,7 +224,8 @@ public final class Lease implements AutoCloseable {
 
     @Override
     public String toString() {
-        return "Lease " + Failure.formatKeys(request.keys()) + " with fencing token " + fence();
+        long fence = fences.number(request.keys().get(0));
+        return "Lease " + Failure.formatKeys(request.keys()) + " with fencing token " + fence;
     }
 
     void requireValid() {
@@ -229,7 +245,16 @@ public final class Lease implements AutoCloseable {
         session.runLocked(request::recordSuccess);
     }
 
+    /** A thread that uses the lease might have taken over its work. */
+    private void recordWorker() {
+        Thread thread = Thread.currentThread();
+        if (!request.workers().isAcquirer(thread)) {
+            session.runLocked(() -> request.workers().add(thread));
+        }
+    }
+
     private Lease subscribe(Event event, Runnable action) {
+        recordWorker();
         Runnable wrapped = Actions.ignoringLoss(Objects.requireNonNull(action, "action"));
         if (session.getLocked(() -> event.subscribe(wrapped))) {
             Deputy.run(() -> Actions.POOL.execute(wrapped));

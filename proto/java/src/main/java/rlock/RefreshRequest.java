@@ -5,6 +5,7 @@ package rlock;
 
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Optional;
 
 /** A request that renews a lock, and can change its terms. */
 final class RefreshRequest extends Request {
@@ -15,6 +16,11 @@ final class RefreshRequest extends Request {
         super(session, lock.keys());
         this.lock = lock;
         this.changes = changes;
+    }
+
+    @Override
+    Optional<LockRequest> subject() {
+        return Optional.of(lock);
     }
 
     @Override

@@ -44,6 +44,11 @@ abstract class Request {
 
     abstract void handleTimeout(long nowMs);
 
+    /** Returns the lock that this request renews or releases, if any. */
+    Optional<LockRequest> subject() {
+        return Optional.empty();
+    }
+
     final Session session() {
         return session;
     }

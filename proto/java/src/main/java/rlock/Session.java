@@ -29,6 +29,9 @@ final class Session implements Link.Listener {
 
     private static final long RETRY_MS = 10;
 
+    /** How often a closed session looks for locks whose threads have ended. */
+    private static final long SWEEP_MS = 250;
+
     private final Mutex mutex = new Mutex();
     private final List<Watch> watches = new ArrayList<>();
     private final Map<Long, Request> requests = new LinkedHashMap<>(); // in the order of their ids
@@ -38,7 +41,8 @@ final class Session implements Link.Listener {
 
     private long lastId;
     private long timerMs = Clock.NEVER; // no request is due before this time
-    private boolean isClosed;
+    private long sweepAtMs = Clock.NEVER;
+    private volatile boolean isClosed;
 
     /** A caller that waits in {@link #await}. */
     private record Watch(BooleanSupplier condition, Latch latch) {
@@ -93,9 +97,21 @@ final class Session implements Link.Listener {
         watch.latch().awaitUninterruptibly();
     }
 
-    /** The session's thread continues until a daemon has received all releases. */
+    /**
+     * Releases the locks that are not in use. The session's thread continues until the others have
+     * ended, too, and a daemon has received all releases.
+     */
     void close() {
-        getLocked(this::endLocks).forEach(UnlockRequest::awaitDelivery);
+        Thread closer = Thread.currentThread(); // the deputy might run the action
+        getLocked(() -> endUnusedLocks(closer)).forEach(UnlockRequest::awaitDelivery);
+    }
+
+    void closeWithAllLocks() {
+        getLocked(this::endAllLocks).forEach(UnlockRequest::awaitDelivery);
+    }
+
+    boolean isClosed() {
+        return isClosed;
     }
 
     // --- with the mutex ---
@@ -106,7 +122,8 @@ final class Session implements Link.Listener {
 
     /** Opens a request. It is sent as soon as there is a connection. */
     void submit(Request request) {
-        if (isClosed) {
+        // A closed session serves only its remaining locks, for which its thread still runs.
+        if (isClosed && request.subject().filter(this::isOpen).isEmpty()) {
             request.fail(Failure.CLOSED);
             return;
         }
@@ -174,6 +191,10 @@ final class Session implements Link.Listener {
         list(HolderRequest.class).forEach(request -> request.refuse(cause));
     }
 
+    private boolean isOpen(Request request) {
+        return requests.containsKey(request.id());
+    }
+
     private void setTimerFor(Request request) {
         timerMs = Math.min(timerMs, request.dueMs());
     }
@@ -184,16 +205,43 @@ final class Session implements Link.Listener {
     }
 
     /** Closes the session for the program, and returns the releases to wait for. */
-    private List<UnlockRequest> endLocks() {
-        // Waiting requests end first, or the releases would pass the locks on to them.
-        list(LockRequest.class).forEach(lock -> lock.refuse(Failure.CLOSED));
-        for (LockRequest lock : list(LockRequest.class)) {
-            lock.lose(Failure.ofLoss("closed"));
-            lock.release();
+    private List<UnlockRequest> endUnusedLocks(Thread closer) {
+        if (!isClosed) {
+            list(LockRequest.class).forEach(lock -> lock.workers().removeCloser(closer));
+            refuseRequests();
+            sweep();
+            list(LockRequest.class).forEach(lock -> lock.closing().set());
         }
+        return listPendingReleases();
+    }
+
+    /** Like {@link #endUnusedLocks}, but without regard to the work. */
+    private List<UnlockRequest> endAllLocks() {
+        refuseRequests();
+        list(LockRequest.class).forEach(Session::revoke);
+        return listPendingReleases();
+    }
+
+    /** This precedes the releases, which would otherwise pass the locks on to waiting requests. */
+    private void refuseRequests() {
+        list(LockRequest.class).forEach(lock -> lock.refuse(Failure.CLOSED));
         list(HolderRequest.class).forEach(request -> request.refuse(Failure.CLOSED));
         isClosed = true;
         transport.wakeUp();
+    }
+
+    /** Ends the locks of a closed session that are no longer in use. */
+    private void sweep() {
+        sweepAtMs = Clock.nowMs() + SWEEP_MS;
+        list(LockRequest.class).stream().filter(lock -> !lock.isInUse()).forEach(Session::revoke);
+    }
+
+    private static void revoke(LockRequest lock) {
+        lock.lose(Failure.ofLoss("closed"));
+        lock.release();
+    }
+
+    private List<UnlockRequest> listPendingReleases() {
         return list(UnlockRequest.class).stream().filter(unlock -> !unlock.isSettled()).toList();
     }
 
@@ -243,11 +291,15 @@ final class Session implements Link.Listener {
             if (nowMs >= timerMs) {
                 handleTimeouts(nowMs);
             }
+            if (nowMs >= sweepAtMs) {
+                sweep();
+            }
             watches.removeIf(Watch::openIfMet);
             if (isClosed && requests.isEmpty()) {
                 return false;
             }
-            wakeAtMs = requests.isEmpty() ? timerMs : Math.min(timerMs, link.connectAtMs());
+            long connectAtMs = requests.isEmpty() ? Clock.NEVER : link.connectAtMs();
+            wakeAtMs = Math.min(Math.min(timerMs, sweepAtMs), connectAtMs);
         }
         actions.startAll(Actions.POOL);
         transport.await(timeoutUntil(wakeAtMs));
@@ -277,7 +329,7 @@ final class Session implements Link.Listener {
     /** Closes the connection. If the thread has failed, also notifies the holders and callers. */
     private void abandon() {
         link.close();
-        endLocks();
+        endAllLocks();
         requests.values().forEach(request -> request.fail(Failure.CLOSED));
         watches.removeIf(Watch::openIfMet);
     }

@@ -97,14 +97,14 @@ public final class TestDaemon implements AutoCloseable {
         broker.mutex().run(() -> broker.setAvailable(true));
     }
 
-    /** Closes all clients, and ends the threads of the double. */
+    /** Closes all clients, and ends all locks and the threads of the double. */
     @Override
     public void close() {
         broker.mutex().run(() -> {
             isClosed = true;
             broker.stop();
         });
-        clients.forEach(Rlock::close); // the list no longer changes
+        clients.forEach(Rlock::closeWithAllLocks); // the list no longer changes
     }
 
     private void control(String key, Consumer<String> change) {

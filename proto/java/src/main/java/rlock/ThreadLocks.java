@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.Lock;
+import rlock.Workers.Scope;
 
 /** The reentrant locks of a client. Only the daemon queues threads; this class counts entries. */
 final class ThreadLocks {
@@ -31,14 +31,14 @@ final class ThreadLocks {
         this.session = session;
     }
 
-    Lock forKey(String key) {
-        return new KeyLock(key);
+    KeyLock forKey(String key) {
+        return new Handle(key);
     }
 
-    private final class KeyLock implements Lock {
+    private final class Handle implements KeyLock {
         private final String key;
 
-        KeyLock(String key) {
+        Handle(String key) {
             this.key = key;
         }
 
@@ -99,8 +99,27 @@ final class ThreadLocks {
         }
 
         @Override
+        public boolean isHeldByCurrentThread() {
+            return findHold() != null;
+        }
+
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Handle lock && lock.table() == table() && lock.key.equals(key);
+        }
+
+        @Override
+        public int hashCode() {
+            return key.hashCode();
+        }
+
+        @Override
         public String toString() {
             return "Lock " + Failure.formatKeys(List.of(key));
+        }
+
+        private ThreadLocks table() {
+            return ThreadLocks.this;
         }
 
         private void enter(Options options) throws InterruptedException {
@@ -108,14 +127,15 @@ final class ThreadLocks {
                 throw new InterruptedException();
             }
             if (!reenter()) {
-                Lease lease = Lease.acquire(session, List.of(key), options);
+                Lease lease = Lease.acquire(session, List.of(key), options, Scope.THREAD);
                 putHold(new Hold(lease, 1));
             }
         }
 
         private void enterUninterruptibly(Options options) {
             if (!reenter()) {
-                Lease lease = Lease.acquireUninterruptibly(session, List.of(key), options);
+                Lease lease =
+                        Lease.acquireUninterruptibly(session, List.of(key), options, Scope.THREAD);
                 putHold(new Hold(lease, 1));
             }
         }

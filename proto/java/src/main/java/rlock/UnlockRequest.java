@@ -4,21 +4,29 @@
 package rlock;
 
 import java.util.Map;
+import java.util.Optional;
 
 /**
  * The end of a lock in any state. It stays open until a daemon replies, even after its caller has
  * stopped waiting, because the next daemon would keep the lock for as long as the process lives.
  */
 final class UnlockRequest extends Request {
+    private final LockRequest lock;
     private final Map<String, Object> params;
     private final Failure loss; // null unless the lock was known to be lost
     private final boolean wasValid;
 
     UnlockRequest(LockRequest lock, Map<String, Object> params) {
         super(lock.session(), lock.keys());
+        this.lock = lock;
         this.params = params;
         loss = lock.loss();
         wasValid = lock.isCertainlyHeld();
+    }
+
+    @Override
+    Optional<LockRequest> subject() {
+        return Optional.of(lock);
     }
 
     @Override

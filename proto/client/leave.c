@@ -283,11 +283,11 @@ static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms, 
     return r == STREAM_E_MORE ? !leave_needs_courier(client, deadline_ms, expiry_ms) : r == 0;
 }
 
-/* `bye` alone would not report their results. */
-static void leave_release_jobs(struct rlock_client *client)
+/* `bye` alone would neither report the result of a job, nor cancel a cooldown. */
+static void leave_release_before_bye(struct rlock_client *client)
 {
     for (struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
-        if (lock_is_job(lock)) {
+        if (lock_is_job(lock) || lock_has_unused_cooldown(lock)) {
             claim_release(lock);
         }
     }
@@ -304,7 +304,7 @@ static bool leave_is_unanswered(const struct rlock_client *client)
 
 void leave_session(struct rlock_client *client)
 {
-    leave_release_jobs(client);
+    leave_release_before_bye(client);
     int64_t now_ms = deadline_now_ms();
     int64_t block_ms = leave_longest_block_ms(client), lease_ms = leave_longest_lease_ms(client);
     int64_t deadline_ms = deadline_add(now_ms, leave_patience_ms(client, block_ms));

@@ -240,6 +240,22 @@ END_TEST
 
 /* --- signals ---------------------------------------------------------------------------------- */
 
+/* rlock finds the grant and the signal at the same time, and does no work. */
+START_TEST(test_signal_at_the_grant_leaves_no_cooldown)
+{
+    (void)client_lock(contest_rival(), "p/b");
+    struct command *waiter = start(&ways[_i], "-q --at-least 1h");
+    await_request(waiter);
+    command_suspend(waiter);
+    contest_release("p/b");
+    AWAIT(probe_ttl_ms(scene.probe, "p/b") > RLOCKD_TTL_MS);
+    command_signal(waiter, SIGTERM);
+    command_signal(waiter, SIGCONT);
+    ck_assert_int_eq(command_wait(waiter), 128 + SIGTERM);
+    contest_expect_nothing_left();
+}
+END_TEST
+
 static void terminate(const struct way *way, struct command *waiter)
 {
     command_signal(waiter, SIGTERM);
@@ -435,5 +451,6 @@ Suite *test_rlock_acquire_suite(void)
     tcase_add_loop_test(tcase, test_denied_key, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_long_ttl_is_refused_without_a_wait, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_ttl_that_one_member_allows, 0, N_WAYS);
+    tcase_add_loop_test(tcase, test_signal_at_the_grant_leaves_no_cooldown, 0, 2);
     return suite;
 }

@@ -254,14 +254,10 @@ START_TEST(test_closed_pipe)
 }
 END_TEST
 
-START_TEST(test_at_least_outlasts_a_failed_output)
+START_TEST(test_failed_output_leaves_no_cooldown)
 {
     expect_output_error(contest_start(TAKE "--at-least 1m k >/dev/full"), "No space left*");
-    scene_wait_ms(SETTLE_MS);
-    contest_expect_locked("k");
-    ck_assert_int_eq(contest_count_users("k"), 0);
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), MINUTE_MS / 2);
-    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), MINUTE_MS);
+    ck_assert(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -402,7 +398,7 @@ Suite *test_rlock_take_suite(void)
     tcase = contest_case(suite, "tokens");
     tcase_add_loop_test(tcase, test_full_disk, 0, COUNT(outputs));
     tcase_add_loop_test(tcase, test_closed_pipe, 0, COUNT(outputs));
-    tcase_add_test(tcase, test_at_least_outlasts_a_failed_output);
+    tcase_add_test(tcase, test_failed_output_leaves_no_cooldown);
     tcase_add_loop_test(tcase, test_nesting, 0, COUNT(nests));
     tcase_add_loop_test(tcase, test_nesting_without_the_variable, 0, COUNT(nests));
     tcase_add_test(tcase, test_nested_semaphore_waits_for_another_holder);

@@ -28,7 +28,8 @@
  *     named        a request that is sent again finds its lock as it was; an unlock by id ends it
  *     limits       those of the configuration, as it is now
  *     release      keys that no client of the host wants are deleted in Redis, unless they linger
- *     rest         a key stays locked for at_least_ms, and for rest_after_loss
+ *     rest         a key stays locked for at_least_ms, unless its grant was unused, and for
+ *                  rest_after_loss
  *     jobs         a job waits out an outage or a leftover; its key expires with its period
  *     consent      a job is granted only with it; a start without a grant leaves no cooldown
  *     stall        a probe gets an unused key within the longest stall that the manual states

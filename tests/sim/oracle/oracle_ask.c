@@ -124,8 +124,9 @@ static void oracle_note_unlock(struct oracle *oracle, struct ask *ask,
         return;
     }
     ask->fence = tenure->fence;
-    ask->accepts_early_reply =
-        tenure->client->is_named && !tenure->is_unrenewed && !unlock->forbids_early_reply;
+    ask->accepts_early_reply = tenure->client->is_named && !tenure->is_unrenewed &&
+                               !unlock->forbids_early_reply && !unlock->must_confirm;
+    ask->is_unused = unlock->is_unused;
     tenure->is_given_back = true;
     oracle_note_given_back(oracle, ask->session_id, ask->key);
     if (ask->request_id == 0) { /* nobody will say so */

@@ -170,6 +170,9 @@ static void oracle_read_unlock(struct oracle *oracle, struct host *host, const s
 {
     const struct ev_request *from = &event->from;
     oracle->due.is_unlock = true;
+    for (size_t i = 0; i < view->n_grants && event->unlock.is_unused; i++) {
+        oracle_note_unused(oracle, view->grants[i].key, view->grants[i].fence);
+    }
     if (oracle_is_waiting(oracle, from)) {
         oracle->due.reply = DUE_CANCELLED;
     } else if (view->is_held || view->is_closing) {

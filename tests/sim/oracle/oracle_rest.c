@@ -242,6 +242,13 @@ void oracle_note_unreleased(struct oracle *oracle, int key, int64_t fence)
     }
 }
 
+void oracle_note_unused(struct oracle *oracle, int key, int64_t fence)
+{
+    if (fence == oracle->fence_max[key]) {
+        oracle->rests[key].at_least_us = oracle->rests[key].replicated_until_us = 0;
+    }
+}
+
 void oracle_note_revoked(struct oracle *oracle, const struct tenure *tenure)
 {
     if (tenure->fence == oracle->fence_max[tenure->key] &&

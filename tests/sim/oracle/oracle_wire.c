@@ -544,6 +544,9 @@ static void oracle_answered(struct oracle *oracle, struct host *host, enum effec
         } else {
             oracle_granted(oracle, &ask, reply);
         }
+    } else if (kind == FX_UNLOCKED && ask.is_unused && reply->resting_ms > 0) {
+        world_judge(oracle->world, "rest: an unused grant of %s leaves a cooldown",
+                    client_key_name(ask.key));
     } else if (kind == FX_UNLOCKED) {
         oracle_unlocked(oracle, &ask, reply);
     } else if (kind == FX_FORCED) {

@@ -102,6 +102,8 @@ class Dice(random.Random):
         terms |= self.some(0.1, attempt_timeout_ms=self.spread(100, 2 * SECOND))
         if is_detached:
             terms |= {"detached": True, "max_hold_ms": self.duration()}
+        else:
+            terms |= self.some(0.15, lifetime_ms=self.duration())
         return terms
 
     def waiting(self) -> Json:

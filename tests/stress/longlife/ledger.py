@@ -5,8 +5,9 @@
     - Holders that exclude each other never overlap, and fencing tokens grow.
     - A key is not passed on before the validity that a holder was told before its daemon ended,
       unless that holder has returned, its process has ended, or the key was unlocked by force.
-    - A key is not granted while it stays locked for at_least_ms, or for the period of a job.
-    - A lock ends only for a cause, and it does end at max_hold_ms and at the end of its ttl.
+    - A key is not granted while it stays locked for at_least_ms, for the period of a job, or for
+      the lifetime of a lock that has ended with its session.
+    - A lock ends only for a cause, and it does end with its max_hold_ms, ttl and lifetime.
 
 The rules are checked after each round, when all servers are idle and all messages have been read.
 """
@@ -53,6 +54,7 @@ class Ledger:
             auto_refresh=request.params.get("auto_refresh", True),
             note=request.params.get("note", ""),
             hold_until=min(granted_at + request.max_hold, NEVER),
+            lifetime_until=min(granted_at + request.params.get("lifetime_ms", NEVER), NEVER),
             valid_until=grant["valid_until_ms"],
             renewed_until=grant["valid_until_ms"],
             lock_id=request.id if request.has_lock_id else None,
@@ -122,6 +124,15 @@ class Ledger:
         if hold.job and (exit_status == 0 or not hold.job.get("on_success")):
             self.rest(hold, hold.period.end - hold.granted_at)
 
+    def leave(self, hold: Hold, is_certain: bool) -> None:
+        """The lock ends with its session. `is_certain`: the daemon has noticed that just now."""
+        hold.key.may_run_out(self._clock.now)
+        if hold.lifetime_until < NEVER and hold.kind.mode == "exclusive":
+            hold.key.may_stay_taken(hold.lifetime_until)
+            if is_certain and not hold.is_doubtful:
+                self.rest(hold, hold.lifetime_until - hold.granted_at - LEAD_MS)
+        self.end(hold)
+
     def force(self, key: Key) -> None:
         key.forced_at = self._clock.now
         key.past = key.past._replace(rests_until=0)
@@ -159,7 +170,8 @@ class Ledger:
         now = self._clock.now
         has_cause = {
             "max_hold": now >= hold.hold_until,
-            "ttl": not hold.auto_refresh and now >= hold.valid_until - LEAD_MS,
+            "ttl": now >= hold.lifetime_until - LEAD_MS
+            or (not hold.auto_refresh and now >= hold.valid_until - LEAD_MS),
             "expired": now >= hold.renewed_until - LEAD_MS,
             "forced": hold.may_be_forced,
             # A daemon that was down during a force_unlock finds only its effect in Redis.
@@ -223,7 +235,7 @@ class Ledger:
     def _age(self, hold: Hold) -> None:
         """Accounts for the time that has passed."""
         now, client = self._clock.now, hold.client
-        ends_at = hold.hold_until
+        ends_at = min(hold.hold_until, hold.lifetime_until)
         if not hold.auto_refresh or hold.is_abandoned:
             ends_at = min(ends_at, hold.valid_until)
 

@@ -84,6 +84,7 @@ class Hold:
     auto_refresh: bool
     note: str
     hold_until: int  # the end by max_hold_ms
+    lifetime_until: int  # the end by lifetime_ms
     valid_until: int  # the last valid_until_ms that the client was told
     renewed_until: int  # a daemon that renews in time has extended the lease at least this far
     lock_id: int | None = None  # in a named session

@@ -24,6 +24,10 @@ def or_never(ms: int | str | None) -> int:
     return ms if isinstance(ms, int) else NEVER
 
 
+def least_validity(hold: Hold, refresh: Request) -> float:
+    return min(refresh.sent_at + hold.ttl * VALID_PART, hold.lifetime_until)
+
+
 class Oracle:
     def __init__(self, clock: Clock, keys: list[Key]) -> None:
         self._clock = clock
@@ -303,7 +307,7 @@ class Oracle:
                 continue
             expect(result["fence"] == hold.fence, f"{request} refreshes another grant than {hold}")
             expect(
-                result["valid_until_ms"] >= request.sent_at + hold.ttl * VALID_PART,
+                result["valid_until_ms"] >= least_validity(hold, request),
                 f"{hold} is not renewed for its ttl of {hold.ttl} ms",
             )
             expect(
@@ -321,7 +325,7 @@ class Oracle:
         first = holds[0]
         expect(result["fence"] == first.fence, f"{request} refreshes another grant than {first}")
         expect(
-            result["valid_until_ms"] >= request.sent_at + first.ttl * VALID_PART,
+            result["valid_until_ms"] >= least_validity(first, request),
             f"{first} is not renewed for its ttl of {first.ttl} ms",
         )
         self.ledger.confirm_lock(holds, result["valid_until_ms"])

@@ -17,8 +17,7 @@ class Sessions:
     def give_up_locks(self, client: Client) -> None:
         client.lost.clear()
         for hold in list(client.holds.values()):
-            hold.key.may_run_out(self._clock.now)
-            self._ledger.end(hold)
+            self._ledger.leave(hold, client.daemon.is_up and client.state is not State.AWAY)
 
     def end(self, client: Client) -> None:
         self.give_up_locks(client)
@@ -39,6 +38,7 @@ class Sessions:
             held_ms = request.max_hold if request.params.get("detached") else 0
             for key in request.keys:
                 key.may_run_out(now + held_ms + request.params.get("at_least_ms", 0))
+                key.may_run_out(now + request.params.get("lifetime_ms", 0))
 
     def on_close(self, client: Client) -> None:
         """The client has closed its connection."""

@@ -14,7 +14,7 @@ Suite *test_lifetimes_suite(void);
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
 
-enum { SECOND_MS = 1000, LIFETIME_MS = 300 * SECOND_MS, HOUR_MS = 3600 * SECOND_MS };
+enum { SECOND_MS = 1000, STEP_MS = 5000, LIFETIME_MS = 150000, HOUR_MS = 3600000 };
 
 static struct rlockd *other_host;
 static struct client *rival;
@@ -58,6 +58,10 @@ static bool rival_gets(const char *key)
 
 static void expect_locked_until(int64_t end_ms)
 {
+    /* Large steps are quicker, and these still let the daemons renew their leases in time. */
+    while (end_ms - scene_now_ms() > 2 * STEP_MS) {
+        scene_pass_ms(STEP_MS);
+    }
     scene_wait_ms(end_ms - SECOND_MS - scene_now_ms());
     ck_assert(!rival_gets("k"));
     scene_wait_ms(2 * (int64_t)SECOND_MS);
@@ -67,9 +71,9 @@ static void expect_locked_until(int64_t end_ms)
 /* --- lifetimes -------------------------------------------------------------------------------- */
 
 static const char *const lifetimes[] = {
-    "'key':'k','lifetime_ms':300000",
-    "'keys':['j','k'],'lifetime_ms':300000",
-    "'key':'k','lifetime_ms':300000,'ttl_ms':300000,'auto_refresh':false",
+    "'key':'k','lifetime_ms':150000",
+    "'keys':['j','k'],'lifetime_ms':150000",
+    "'key':'k','lifetime_ms':150000,'ttl_ms':150000,'auto_refresh':false",
 };
 
 enum ending { STAYS, SAYS_BYE, DIES, DIES_AFTER_RESTART, DIES_BEFORE_DATA_LOSS, N_ENDINGS };
@@ -79,7 +83,7 @@ START_TEST(test_key_is_locked_for_the_lifetime)
     enum ending ending = _i % N_ENDINGS;
     struct client *client = lock_with(lifetimes[_i / N_ENDINGS]);
     int64_t end_ms = scene_now_ms() + LIFETIME_MS;
-    scene_wait_ms(10 * (int64_t)SECOND_MS);
+    scene_pass_ms(STEP_MS);
     if (ending == SAYS_BYE) {
         client_query(client, "bye");
     }
@@ -123,7 +127,7 @@ static const char *const before_refresh[] = {
 START_TEST(test_refresh_sets_the_lifetime)
 {
     struct client *client = lock_with(before_refresh[_i / 2]);
-    scene_wait_ms(10 * (int64_t)SECOND_MS);
+    scene_pass_ms(STEP_MS);
     int64_t end_ms = scene_now_ms() + 60 * (int64_t)SECOND_MS;
     scene_stop_redis(); /* the reply needs no renewal */
     json_t *result = client_call(client, "refresh", "{'lock':1,'lifetime_ms':60000}");
@@ -157,7 +161,7 @@ END_TEST
 
 START_TEST(test_shared_lock_ends_with_its_lifetime)
 {
-    (void)lock_with("'key':'k','mode':'shared','lifetime_ms':300000");
+    (void)lock_with("'key':'k','mode':'shared','lifetime_ms':150000");
     expect_locked_until(scene_now_ms() + LIFETIME_MS);
 }
 END_TEST

@@ -27,8 +27,7 @@ deb: ## build the Debian packages into $(BUILD)
 	! command -v lintian >/dev/null || lintian --fail-on error,warning $(BUILD)/*.changes
 
 wheel: ## build the Python module's wheel into $(BUILD)
-	@daemon/tools/deps.sh python3-setuptools python3-wheel
+	@daemon/tools/deps.sh python3
 	rm -rf $(BUILD)/wheel $(BUILD)/*.whl && mkdir -p $(BUILD) && cp -r proto/python $(BUILD)/wheel
 	sed -i 's/^__version__ = .*/__version__ = "$(VERSION)"/' $(BUILD)/wheel/rlock/__init__.py
-	cd $(BUILD)/wheel && PATH=/usr/bin:$$PATH python3 -W ignore -c \
-	  'from setuptools import build_meta; build_meta.build_wheel("..")' >/dev/null
+	cd $(BUILD)/wheel && python3 -c 'import rlockd_build; rlockd_build.build_wheel("..")'

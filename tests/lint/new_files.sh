@@ -32,7 +32,7 @@ run_linter() {
 # Leaves out what builds and package managers have made, and the inputs of the fuzzers.
 list_new_files() {
     find . \( -name .git -o -name node_modules -o -path './build*' -o -path "./${BUILD:-build}" \
-        -o -path ./proto/python/build -o -path ./proto/php/vendor -o -path ./proto/java/target \
+        -o -path ./proto/php/vendor -o -path ./proto/java/target \
         -o -path ./tests/stress/fuzz/corpus \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$here/old_files.txt" | sort
 }

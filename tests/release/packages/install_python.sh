@@ -4,23 +4,24 @@
 #
 # usage: install_python.sh BUILD
 #
-# Installs the Python package outside the checkout, from a wheel and from a git URL, and acquires a
-# lock with each installation. pytest then runs the example of the package's README, with the test
-# double and in `rlock sandbox`. It uses the system's pip and setuptools, and no index.
+# Installs the Python package in fresh venvs without an index: from a git URL, from a wheel, and as
+# an editable project. It acquires a lock with each installation. pytest then runs the example of
+# the package's README, with the test double and in `rlock sandbox`.
 set -eu
 
 top=$(realpath "$(dirname "$0")/../../..")
 build=$(realpath "$1")
 python=/usr/bin/python3
-"$top/daemon/tools/deps.sh" git python3-pip python3-pytest python3-setuptools python3-wheel
+"$top/daemon/tools/deps.sh" git python3-pytest python3-venv python3-wheel
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 cd "$dir"
 
+# pip VENV ARGUMENT...
 pip() {
-    timeout 120 "$python" -m pip --isolated "$@" --quiet --no-index --no-build-isolation \
-        --no-cache-dir --disable-pip-version-check
+    timeout 120 "$1/bin/pip" --isolated "${@:2}" --quiet --no-index --no-cache-dir \
+        --disable-pip-version-check
 }
 
 # example FILE: copies the README's code block that begins with the comment "# FILE".
@@ -48,29 +49,44 @@ check_tests() (
     grep -qE " order/7 +$(cat pid) " report
 )
 
-# check NAME SOURCE: installs the source into a directory of that name, and uses it.
-check() {
-    local target=$dir/$1
-    pip install --root-user-action ignore --target "$target" "$2"
-    diff -r -x __pycache__ "$top/proto/python/rlock" "$target/rlock"
-    cmp "$top/LICENSE" "$(find "$target" -name LICENSE)"
-    grep -qF '# rlock for Python' "$target"/rlock-*.dist-info/METADATA
-    grep -qF 'License-File: LICENSE' "$target"/rlock-*.dist-info/METADATA
-    PYTHONPATH=$target timeout 60 "$build/rlock" sandbox -- \
-        "$python" -S "$top/proto/examples/client.py" k >said
+# install NAME ARGUMENT...: installs into a fresh venv of that name, and acquires a lock there.
+install() {
+    "$python" -m venv "$1"
+    pip "$1" install "${@:2}"
+    "$1/bin/python" -c 'import importlib.metadata, rlock
+assert importlib.metadata.version("rlockd") == rlock.__version__'
+    timeout 60 "$build/rlock" sandbox -- "$1/bin/python" "$top/proto/examples/client.py" k >said
     grep -qx 'done' said
+}
+
+# check NAME SOURCE: also checks the installed files, and runs the examples with them.
+check() {
+    local target
+    install "$1" "$2"
+    target=$(echo "$dir/$1"/lib/python*/site-packages)
+    diff -r -x __pycache__ "$top/proto/python/rlock" "$target/rlock"
+    cmp "$top/LICENSE" "$target"/rlockd-*.dist-info/licenses/LICENSE
+    grep -qF '# rlock for Python' "$target"/rlockd-*.dist-info/METADATA
+    grep -qF 'License-File: LICENSE' "$target"/rlockd-*.dist-info/METADATA
     check_tests "$target"
     echo "Python, $1: works"
 }
 
 # The repository has the files as they are in the checkout, committed or not.
 mkdir -p repository/proto/python
-(cd "$top/proto/python" && tar -c --exclude=build --exclude='*.egg-info' --exclude=__pycache__ .) |
-    tar -x -C repository/proto/python
+(cd "$top/proto/python" && tar -c --exclude=__pycache__ .) | tar -x -C repository/proto/python
 git -C repository init --quiet
 git -C repository add .
 git -C repository -c user.name=test -c user.email=test@localhost commit --quiet --message package
 
 check git "git+file://$dir/repository#subdirectory=proto/python"
-pip wheel --wheel-dir wheels ./repository/proto/python
-check wheel wheels/rlock-*.whl
+
+# The wheel is built from the sdist, which therefore has to be complete.
+(cd repository/proto/python && "$python" -c 'import rlockd_build; rlockd_build.build_sdist("..")')
+pip git wheel --wheel-dir wheels repository/proto/rlockd-*.tar.gz
+"$python" -m wheel unpack wheels/rlockd-*.whl >/dev/null # checks the digests
+check wheel wheels/rlockd-*.whl
+
+install editable --editable repository/proto/python
+editable/bin/python -c 'import rlock; print(rlock.__file__)' | grep -qF "$dir/repository/"
+echo "Python, editable: works"

@@ -34,8 +34,8 @@ works() {
 }
 
 apt-get update -qq
-apt_install git make gcc libc6-dev pkg-config golang-go npm python3-pip python3-setuptools \
-    python3-venv python3-wheel composer php-zip redis-server node-typescript \
+apt_install git make gcc libc6-dev pkg-config golang-go npm python3-venv composer php-zip \
+    redis-server node-typescript \
     default-jdk-headless maven libmaven-{compiler,install,jar,resources}-plugin-java \
     libsurefire-java \
     "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$build"/php-rlock_*.deb
@@ -50,14 +50,14 @@ cd /tmp
 
 venv() {
     rm -rf venv
-    python3 -m venv --system-site-packages venv
-    venv/bin/pip install -q --no-build-isolation --no-index "$1"
+    python3 -m venv venv
+    venv/bin/pip install -q --no-index "$1"
 }
 venv "git+file://$checkout#subdirectory=proto/python"
 works 'Python, pip install git+file:' venv/bin/python "$examples/client.py"
-venv "$(ls "$build"/rlock-*.whl)"
+venv "$(ls "$build"/rlockd-*.whl)"
 works 'Python, the wheel' venv/bin/python "$examples/client.py"
-grep -qF '# rlock for Python' venv/lib/*/site-packages/rlock-*.dist-info/METADATA
+grep -qF '# rlock for Python' venv/lib/*/site-packages/rlockd-*.dist-info/METADATA
 apt_install "$build"/python3-rlock_*.deb
 ls /usr/share/doc/python3-rlock/README.md* >/dev/null
 works 'Python, apt install python3-rlock' python3 "$examples/client.py"

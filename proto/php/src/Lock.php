@@ -8,6 +8,7 @@ declare(strict_types=1);
 namespace Rlock;
 
 use Rlock\Internal\Keys;
+use Rlock\Internal\Platform;
 use Rlock\Internal\Request;
 use Rlock\Internal\Seconds;
 use Rlock\Internal\Session;
@@ -212,6 +213,50 @@ final class Lock
     public function awaitRelease(?\Closure $isStopping = null): void
     {
         $this->session->awaitUnlock($this->request, $isStopping);
+    }
+
+    /**
+     * @internal Keeps the key locked for $seconds from now, unless release() is called, even if
+     * leave() is called or the request ends. A lock that has a lifetime also ends after that time.
+     *
+     * @param bool $isLifetime whether the lock gets a lifetime. The daemon cannot remove one.
+     * @throws LostException if the lock was lost or released
+     */
+    public function keepFor(float $seconds, bool $isLifetime): void
+    {
+        $this->requireOwnership();
+        $this->request->keepUntil = Seconds::now() + $seconds;
+        try {
+            if ($isLifetime) {
+                $this->session->sendLifetime($this->request);
+            } else {
+                $this->session->check($this->request);
+            }
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($this->request->keys());
+        }
+    }
+
+    /** @internal Returns whether the daemon ends this lock at a time from keepFor(). */
+    public function hasLifetime(): bool
+    {
+        return $this->request->expiresAt < INF;
+    }
+
+    /** @internal Lets the lock end at the time from keepFor(), if any. A refusal is only logged. */
+    public function leave(): void
+    {
+        if ($this->request->keepUntil === null || !$this->session->has($this->request)) {
+            return;
+        }
+        try {
+            $this->session->leave($this->request);
+        } catch (LostException | UnavailableException) {
+            // The program no longer works under the lock, and the session repeats the unlock.
+        } catch (RlockException $refusal) {
+            $problem = "rlockd has freed a key before its ttl: {$refusal->getMessage()}";
+            Platform::warn(Keys::append($problem, $this->request->keys()));
+        }
     }
 
     /** Returns the keys and the last known state, without asking the daemon. */

@@ -32,6 +32,17 @@ final class MessagesTest extends Stage
         }
     }
 
+    public function testARefusalByAnotherProgramsKeySaysSo(): void
+    {
+        $this->start(['redis-cli', '-s', 'redis.sock', 'SET', 'a', 'data'])->finish();
+        foreach ([0, 0.05] as $wait) {
+            $lock = fn () => $this->one->client->lock('a', $wait);
+            $refusal = self::failure(TimeoutException::class, $lock);
+            self::assertStringContainsString('held by another program', $refusal->getMessage());
+            self::assertTrue($refusal->data['foreign']);
+        }
+    }
+
     public function testAFailureToConnectHasTheKeyInItsData(): void
     {
         $nowhere = new Client("$this->directory/none.sock", 0.01);

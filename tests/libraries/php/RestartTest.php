@@ -105,6 +105,8 @@ final class RestartTest extends Stage
                 $lock->check();' . $ready . '$lock->release();',
             'adapter' => '$lock = $client->lockUnlessOutage("adapter", false);' . $ready
                 . '$lock->release();',
+            'beside' => '$left = $client->lock("left", shared: true); $left->keepFor(3000, true);
+                $left->leave(); $client->lock("beside")->run(function () {' . $ready . '});',
         ];
         $workers = array_map(fn ($code) => $this->one->php("$code fgets(STDIN);"), $workers);
         $ending = $this->one->php('$lock = $client->lock("end");

@@ -16,13 +16,8 @@ use Symfony\Component\Lock\LockFactory;
 use Symfony\Component\Lock\Store\RedisStore;
 
 /** Tests the store with Symfony's real LockFactory, also beside Symfony's RedisStore. */
-final class SymfonyTest extends Stage
+final class SymfonyTest extends SymfonyStage
 {
-    private const LIBRARY = 'Symfony/Component/Lock/autoload.php';
-
-    private LockFactory $here;
-    private LockFactory $there;
-
     public static function modes(): array
     {
         return [
@@ -97,15 +92,6 @@ final class SymfonyTest extends Stage
         self::failure(UnserializableKeyException::class, fn () => serialize($key));
     }
 
-    public function testTheTtlHasNoEffect(): void
-    {
-        $lock = $this->here->createLock('a', ttl: 0.01);
-        $lock->acquire();
-        self::await(fn () => $this->one->client->inspect('a')['held_ms'] > 150);
-        self::assertSame([false, true], [$lock->isExpired(), $lock->isAcquired()]);
-        self::assertTrue($this->two->isTaken('a'));
-    }
-
     public function testALostLockIsReportedAndPassedOn(): void
     {
         $lock = $this->here->createLock('a');
@@ -133,6 +119,14 @@ final class SymfonyTest extends Stage
         self::assertStringEndsWith(' [key "a \"b\""]', $loss->getMessage());
         $unlocked = self::failure(LockConflictedException::class, $lock->refresh(...));
         self::assertSame('"a \"b\"" is not locked', $unlocked->getMessage());
+    }
+
+    public function testARefusalByAnotherProgramsKeySaysSo(): void
+    {
+        $this->start(['redis-cli', '-s', 'redis.sock', 'SET', 'a', 'data'])->finish();
+        $save = fn () => (new RlockStore($this->one->client))->save(new Key('a'));
+        $refusal = self::failure(LockConflictedException::class, $save);
+        self::assertStringContainsString('held by another program', $refusal->getMessage());
     }
 
     public function testAnOutageIsNotATakenLock(): void
@@ -371,15 +365,6 @@ final class SymfonyTest extends Stage
         $this->application('test')->expect('invoice 7');
     }
 
-    protected function setUp(): void
-    {
-        self::needLibrary('php-symfony-lock', self::LIBRARY);
-        require_once self::LIBRARY;
-        parent::setUp();
-        $this->here = new LockFactory(new RlockStore($this->one->client));
-        $this->there = new LockFactory(new RlockStore($this->two->client));
-    }
-
     private function writeApplication(): void
     {
         $bundle = 'Symfony/Bundle/FrameworkBundle/autoload.php';
@@ -394,13 +379,5 @@ final class SymfonyTest extends Stage
     {
         $program = [PHP_BINARY, __DIR__ . '/programs/symfony_app.php', $environment];
         return $this->one->start('env', 'LOCK_DSN=in-memory', ...$variables, ...$program);
-    }
-
-    /** Runs code with `$factory`, which has our store. */
-    private function script(Host $host, string $code): Process
-    {
-        $start = 'require "' . self::LIBRARY . '"; require "Rlock/autoload.php";
-            $factory = new Symfony\Component\Lock\LockFactory(new Rlock\Symfony\RlockStore());';
-        return $host->start(PHP_BINARY, '-r', $start . $code);
     }
 }

@@ -47,6 +47,7 @@ final class Nesting
             self::outerLocks($inner, $table),
             // A lock without a reply is being confirmed, and might turn out to be lost.
             fn (Request $outer): bool => $outer->reply !== null && $outer->loss === null
+                && $outer->expiresAt >= $inner->createdAt + $wait
                 && self::earliestEnd($outer, $defaultMaxHold) >= $inner->createdAt + $wait,
         );
         foreach ($inner->keys() as $key) {
@@ -86,12 +87,12 @@ final class Nesting
 
     /**
      * @param array<Request> $table
-     * @return array<Request> the granted locks that have a key in common with $inner
+     * @return array<Request> the locks in use that have a key in common with $inner
      */
     private static function outerLocks(Request $inner, array $table): array
     {
         $keys = array_flip(array_filter($inner->keys(), is_string(...)));
-        return array_filter($table, fn (Request $open): bool => $open->isGranted()
+        return array_filter($table, fn (Request $open): bool => $open->isInUse()
             && array_intersect_key(array_flip($open->keys()), $keys) !== []);
     }
 

@@ -13,7 +13,6 @@ import static rlock.Options.DEFAULT;
 
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.Test;
@@ -30,13 +29,6 @@ class ClosingTest extends Stage {
     private void assertHeld(String key) throws Exception {
         assertEquals("held", one.inspect(key).text("state"));
         assertTrue(two.isTaken(key));
-    }
-
-    /** Returns the result of a thread that has ended. */
-    private static <T> T callInFormerThread(Callable<T> call) throws Exception {
-        Task<T> task = spawn(call);
-        task.thread().join();
-        return task.get();
     }
 
     @Test

@@ -75,6 +75,13 @@ abstract class Fixture {
         });
     }
 
+    /** Returns the result of a thread that has ended. */
+    static <T> T callInFormerThread(Callable<T> call) throws Exception {
+        Task<T> task = spawn(call);
+        task.thread().join();
+        return task.get();
+    }
+
     /** The threads are virtual from Java 21 on. */
     static ThreadFactory chooseThreadFactory() throws ReflectiveOperationException {
         if (Runtime.version().feature() < 21) {

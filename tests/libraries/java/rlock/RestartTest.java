@@ -44,7 +44,10 @@ class RestartTest extends Stage {
     @Test
     void releasesAreDeliveredInTheBackground() throws Exception {
         Rlock other = new Rlock(one.socket);
-        other.acquire("rested", LONG_LEASE).rest(ofHours(1));
+        callInFormerThread(() -> { // the close would spare the lease of a living thread
+            other.acquire("rested", LONG_LEASE).rest(ofHours(1));
+            return null;
+        });
         Lease lease = one.client.acquire("k", LONG_LEASE);
         List<Task<?>> releases = new ArrayList<>();
         List<Task<Lease>> waiters = new ArrayList<>();

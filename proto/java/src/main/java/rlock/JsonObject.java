@@ -21,6 +21,10 @@ record JsonObject(Map<String, Object> members) {
         return members.get(name) instanceof String text ? text : "";
     }
 
+    boolean flag(String name, boolean fallback) {
+        return members.get(name) instanceof Boolean flag ? flag : fallback;
+    }
+
     long number(String name) {
         return number(name, 0);
     }

@@ -191,13 +191,14 @@ final class TestBroker {
     }
 
     private void handleUnlock(Caller caller, Claim claim, JsonObject params) {
+        boolean hadGrant = params.flag("had", true);
         if (requireHeld(caller, claim)) {
             boolean hasSucceeded = params.has("exit_status") && params.number("exit_status") == 0;
-            long cooldownMs = claim.terms.cooldownMs(hasSucceeded);
+            long cooldownMs = hadGrant ? claim.terms.cooldownMs(hasSucceeded) : 0;
             end(claim, Math.max(cooldownMs, params.number("at_least_ms")));
             caller.reply(Map.of());
         } else if (claim != null) {
-            end(claim, claim.terms.cooldownMs(false));
+            end(claim, hadGrant ? claim.terms.cooldownMs(false) : 0);
         }
     }
 

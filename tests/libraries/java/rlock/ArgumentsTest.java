@@ -69,6 +69,20 @@ class ArgumentsTest extends Stage {
                 () -> two.client.acquire("b", DEFAULT.waitFor(ofSeconds(-1)))).reason());
     }
 
+    @Test
+    void aRefusalNamesAnotherProgramsKey() throws Exception {
+        String cause = "the key is held by another program, without rlockd";
+        one.start(List.of("redis-cli", "-s", "redis.sock", "set", "k", "data")).finish();
+        for (Duration wait : List.of(Duration.ZERO, ofMillis(100))) {
+            Executable call = () -> one.client.acquire(List.of("a", "k"), DEFAULT.waitFor(wait));
+            // A wait can end before Redis has answered.
+            await(() -> assertThrows(RlockException.class, call) instanceof HeldException e
+                    && e.getMessage().contains(cause));
+        }
+        assertFalse(one.client.runJob("k", DAILY, () -> { }));
+        await(() -> warnings.toString().contains("the job was skipped: " + cause));
+    }
+
     // Effect of Rlock.tryAcquire(key, options), Effect of Options.limit(limit),
     // Effect of Options.permits(permits)
     @Test

@@ -69,7 +69,8 @@ record Failure(String reason, String why, String message, JsonObject data) {
     String describe() {
         // These messages name parameters of the protocol, which the caller has not typed.
         String text = switch (reason) {
-            case "timeout" -> "timed out waiting for the lock";
+            case "timeout" -> "timed out waiting for the lock"
+                    + (isForeign() ? ": the key is held by another program, without rlockd" : "");
             case "invalid_params" -> message
                     .replace("ttl_ms", "ttl(), in milliseconds,")
                     .replace("max_hold_ms", "maxHold(), in milliseconds,")
@@ -83,6 +84,11 @@ record Failure(String reason, String why, String message, JsonObject data) {
             text += ": " + lastError;
         }
         return text + Holder.parse(data).map(holder -> " (held by " + holder + ")").orElse("");
+    }
+
+    /** Returns whether a program without rlockd has the key in Redis. */
+    boolean isForeign() {
+        return data.flag("foreign", false);
     }
 
     private boolean isLoss() {

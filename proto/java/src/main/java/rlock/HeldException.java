@@ -11,6 +11,7 @@ public final class HeldException extends RlockException {
     private static final long serialVersionUID = 1;
 
     private final transient Holder holder;
+    private final transient boolean isForeign;
 
     /**
      * Creates an exception for a mock, with an empty key and no holder.
@@ -31,11 +32,13 @@ public final class HeldException extends RlockException {
     public HeldException(String message, String key, Holder holder) {
         super(message, key, "held", "");
         this.holder = holder;
+        isForeign = false;
     }
 
     HeldException(Failure failure, List<String> keys) {
         super(failure, keys);
         holder = Holder.parse(failure.data()).orElse(null);
+        isForeign = failure.isForeign();
     }
 
     /**
@@ -45,5 +48,9 @@ public final class HeldException extends RlockException {
      */
     public Optional<Holder> holder() {
         return Optional.ofNullable(holder);
+    }
+
+    boolean isForeign() {
+        return isForeign;
     }
 }

@@ -185,6 +185,20 @@ final class SymfonyLifetimeTest extends SymfonyStage
         $this->assertStaysLocked('a', 300);
     }
 
+    /** The trace of an exception would have the Key of the call that reads the notification. */
+    public function testTheLossOfAnotherLockDoesNotKeepAKeyAlive(): void
+    {
+        $script = $this->script($this->one, 'ini_set("zend.exception_ignore_args", "0");
+            $lost = $factory->createLock("lost");
+            echo $lost->acquire(), "\n"; fgets(STDIN);
+            echo $factory->createLock("a", autoRelease: false)->acquire(), "\n"; fgets(STDIN);');
+        $script->expect('1');
+        $this->one->rlock('force-unlock', 'lost');
+        $script->proceed();
+        $script->expect('1');
+        $this->assertStaysLocked('a', 300);
+    }
+
     public function testAKeyKeepsItsLockAfterSymfonysLockIsGone(): void
     {
         $key = new Key('a');

@@ -21,7 +21,7 @@ static const char *const node_tests[] = {
     "tests/libraries/node/test_double.mjs",    "tests/libraries/node/test_double_and_daemon.mjs",
     "tests/libraries/node/test_arguments.mjs", "tests/libraries/node/test_blocked_output.mjs",
     "tests/libraries/node/test_errors.mjs",    "tests/libraries/node/test_readme.mjs",
-    "tests/libraries/node/test_jobs.mjs",
+    "tests/libraries/node/test_jobs.mjs",      "tests/libraries/node/test_closing.mjs",
 };
 
 START_TEST(test_node)

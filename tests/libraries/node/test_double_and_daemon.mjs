@@ -4,6 +4,7 @@
 // Runs the same tests against the test double and the real daemon, so that they cannot drift apart.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { renameSync } from "node:fs";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
@@ -403,6 +404,103 @@ testBoth("close() ends a client's locks and waits, and applies rest()", async (s
   await client.withLock(a, () => {});
   await client.close();
 });
+
+// Each of these runs `work` under the lock of a key.
+const BLOCKS = {
+  "withLock()": (client, key, work) => client.withLock(key, work),
+  "runJob()": (client, key, work) => client.runJob(key, { ...DAILY, onSuccess: true }, work),
+  "a disposal": async (client, key, work) => {
+    const stack = new globalThis.AsyncDisposableStack();
+    const held = stack.use(await client.lock(key));
+    await work(held).finally(() => stack.disposeAsync());
+  },
+};
+
+for (const [name, run] of Object.entries(BLOCKS)) {
+  testBoth(`close() leaves the lock of ${name} to its work`, async (_, key, bare) => {
+    const client = new Client();
+    await client.lock(bare);
+    const running = run(client, key, async (held) => {
+      const waits = [key, bare].map((each) => client.lock(each, { atLeastMs: LONG_MS }));
+      const failed = waits.map((wait) => assert.rejects(wait, { code: "unavailable" }));
+      const refreshed = held.refresh();
+      await client.close();
+      await Promise.all([...failed, refreshed, client.close()]);
+      assert(!(await isFree(key)) && (await isFree(bare)));
+      await held.refresh();
+      assert(held.valid() && held.atRisk.aborted);
+      held.signal.throwIfAborted();
+    });
+    await assert.rejects(running, { code: "unavailable", message: /the client was closed/ });
+    assert(await isFree(key));
+  });
+}
+
+testBoth("each work of a closed client ends its own lock", async (service, a, b) => {
+  const client = new Client();
+  const result = await client.withLock(a, async (outer) => {
+    await client.withLock(b, async (inner) => {
+      await client.close();
+      inner.rest(LONG_MS);
+    });
+    assert(outer.valid() && !(await isFree(a)));
+    return "done";
+  });
+  assert.equal(result, "done");
+  assert((await isFree(a)) && !(await isFree(b)));
+  await service.makeFree(b);
+});
+
+testBoth("a loss after close() is reported", async (service, a, b) => {
+  const client = new Client();
+  const running = client.withLock([a, b], async () => {
+    await client.close();
+    await service.lose(a);
+    assert(!(await isFree(b)));
+  });
+  await assert.rejects(running, { code: "lost", data: { key: a, why: "forced" } });
+});
+
+testBoth("a generator is refused, and its lock is released", async (_, key) => {
+  for (const generate of [function* () {}, async function* () {}]) {
+    const works = [generate, generate.bind(null), () => generate(), async () => generate()];
+    for (const work of works) {
+      const refusal = { name: "TypeError", message: /generator.*after the release/ };
+      await assert.rejects(withLock(key, work), refusal);
+      await assert.rejects(runJob(key, { ...DAILY, onSuccess: true }, work), refusal);
+      assert(await isFree(key));
+    }
+  }
+  const report = { [Symbol.toStringTag]: "ReportGenerator" };
+  assert.equal(await withLock(key, () => report), report);
+});
+
+/** Keeps this process from reading the daemon's grant. The double grants a free key at once. */
+function blockUntilHeld(service, key) {
+  if (service !== daemon) return;
+  const program = `
+    import { isHeld } from "./proto/node/rlock.mjs";
+    while (!(await isHeld("${key}")));`;
+  execFileSync(process.execPath, ["--input-type=module", "-e", program], { timeout: LONG_MS });
+}
+
+const COOLDOWNS = {
+  "lock()": (client, key, signal) => client.lock(key, { atLeastMs: LONG_MS, signal }),
+  "runJob()": (client, key, signal) => client.runJob(key, { ...DAILY, signal }, assert.fail),
+};
+
+for (const [name, request] of Object.entries(COOLDOWNS)) {
+  testBoth(`a grant that ${name} has not returned leaves no cooldown`, async (service, a, b) => {
+    const [client, abort] = [new Client(), new AbortController()];
+    await client.isHeld(a);
+    const aborting = assert.rejects(request(client, a, abort.signal), { name: "AbortError" });
+    const closing = assert.rejects(request(client, b), { code: "unavailable" });
+    for (const key of [a, b]) blockUntilHeld(service, key);
+    abort.abort();
+    await Promise.all([client.close(), aborting, closing]);
+    for (const key of [a, b]) await withLock(key, { waitMs: LONG_MS / 4 }, () => {});
+  });
+}
 
 testBoth("in an outage, new locks fail or wait, and held ones stay", async (service, a, b, c) => {
   const [kept, released] = [await lock(a), await lock(c)];

@@ -10,7 +10,7 @@ import { chmodSync } from "node:fs";
 import { test } from "node:test";
 
 import { Client, RlockError, call, watch, withLock } from "../../../proto/node/rlock.mjs";
-import { FakeDaemon, LONG_MS, aborted, failureOf, range, waitUntil } from "./stage.mjs";
+import { FakeDaemon, LONG_MS, aborted, failureOf, range, redis, waitUntil } from "./stage.mjs";
 
 const refusal = (message, data) => ({ error: { message, data: { reason: "denied", ...data } } });
 
@@ -39,6 +39,16 @@ test("a message ends with the keys, unless it quotes them", async (t) => {
       const error = await failureOf(action);
       assert.deepEqual([error.message, error.code, error.data.key], [message, "denied", key]);
     }
+  }
+});
+
+test("a refusal by another program's key says so", async (t) => {
+  await redis("SET", "foreign", "data");
+  t.after(() => redis("DEL", "foreign"));
+  for (const [waitMs, code] of [[0, "held"], [50, "timeout"]]) {
+    const error = await failureOf(() => withLock("foreign", { waitMs }, assert.fail));
+    assert.deepEqual([error.code, error.data.foreign], [code, true]);
+    assert.match(error.message, /another program/);
   }
 });
 

@@ -429,6 +429,22 @@ test("a job that ends while the daemon is away delivers its result before bye", 
   assert.equal(await openClient(t).runJob("away", options, () => {}), false);
 });
 
+test("the work of a closed client keeps its lock through a restart and a ttl", async (t) => {
+  const client = openClient(t);
+  const running = client.withLock("drained", async (held) => {
+    await client.close();
+    restartSync();
+    await finish(held.refresh());
+    blockEventLoop(TTL_MS + 2000);
+    assert.equal(await stateOf("drained"), "held");
+    await runUntil(() => held.valid());
+    held.rest(10 * MINUTE_MS);
+    restartSync();
+  });
+  await finish(running);
+  assert.equal(await stateOf("drained"), "resting");
+});
+
 test("a result that is refused after runJob() has returned causes a warning", async (t) => {
   const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
   const daemon = await openFake(t);

@@ -10,8 +10,16 @@ import (
 	"time"
 )
 
+// holder is who gets a lock and releases it.
+type holder int
+
+const (
+	holderCaller   holder = iota
+	holderFunction        // the lock must be passed to runAndRelease
+)
+
 // acquire asks for a lock and waits for it. If it returns an error, the request has ended.
-func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error) {
+func (c *Client) acquire(ctx context.Context, params *lockParams, h holder) (*Lock, error) {
 	l, err := c.request(ctx, params)
 	if err != nil {
 		return nil, err
@@ -32,26 +40,29 @@ func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error)
 		receive[struct{}](context.Background(), l.settled, answerTime)
 	}
 
-	switch isSettled := l.withdraw() == nil; {
+	switch isSettled := l.stopWaiting(ctx.Err() != nil, h) == nil; {
 	case isSettled && l.refusal != nil && l.refusal.Reason == "timeout":
 		// The daemon can be a moment early, but callers expect the error to agree with ctx.Err().
 		if receive(ctx, ctx.Done(), answerTime); ctx.Err() == context.Canceled {
 			return nil, ctx.Err()
 		}
 		err := timeoutError(params.keys()[0], l.refusal.Data)
-		if err.Data["cause"] == causeHeld {
+		if err.Data["cause"] == causeHeld && !isForeign(err) {
 			err.Message += c.describeOwnHolder(ctx, params, err.Data["key"])
 		}
-		return nil, l.publicError(err)
+		return nil, withKeys(err, params.keys())
 	case isSettled:
 		return l.outcome()
 	case isTimeout:
 		data := unavailableData(c.session.unreachable().Message)
-		return nil, l.publicError(timeoutError(params.keys()[0], data))
+		if wasGranted := l.fences != nil; wasGranted && !params.Wait.isTry && params.Job == nil {
+			data = map[string]any{"cause": causeHeld} // most likely until just before the deadline
+		}
+		return nil, withKeys(timeoutError(params.keys()[0], data), params.keys())
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	default:
-		return nil, l.publicError(c.session.unreachable())
+		return nil, withKeys(c.session.unreachable(), params.keys())
 	}
 }
 
@@ -81,18 +92,30 @@ func (l *Lock) tryTime() time.Duration {
 // outcome returns the result of a request that was granted or refused.
 func (l *Lock) outcome() (*Lock, error) {
 	if l.refusal != nil {
-		return nil, l.publicError(l.refusal)
+		return nil, withKeys(l.refusal, l.params.keys())
 	}
 	return l, nil
 }
 
-// withdraw ends a waiting request, and returns a channel for the daemon's reply. It returns nil if
-// the request has already been granted or refused.
-func (l *Lock) withdraw() <-chan *message {
+// stopWaiting hands the grant or the refusal to the caller, and returns nil. Otherwise it withdraws
+// the request, and returns a channel for the daemon's reply. isLate means that the caller's context
+// has ended.
+func (l *Lock) stopWaiting(isLate bool, h holder) <-chan *message {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()
-	if l.state != lockWaiting {
+	switch {
+	case l.refusal != nil:
 		return nil
+	case l.state == lockWaiting:
+		return l.release()
+	case isLate && l.request.hasCooldown:
+		// The work would not begin, but the cooldown would keep others from doing it.
+		return l.release()
 	}
-	return l.release()
+	l.isHandedOver = true
+	if h == holderFunction {
+		l.isWorking = true
+		l.session.working++
+	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,9 @@ const firstID = 1 // of a client's first request
 type wiretap struct {
 	mu       sync.Mutex
 	requests map[string][]sentParams // by method
+
+	delay      sync.Mutex  // holds back the daemon's messages while it is locked
+	isDelaying atomic.Bool // a message is held back
 }
 
 // Effect of NewClient(socket)
@@ -45,7 +49,7 @@ func (tap *wiretap) serve(client net.Conn) {
 	}
 	defer daemon.Close()
 	go func() {
-		_, _ = io.Copy(client, daemon)
+		_, _ = io.Copy(delayedWriter{client, tap}, daemon)
 		client.Close()
 	}()
 	for lines := bufio.NewScanner(client); lines.Scan(); {
@@ -59,6 +63,20 @@ func (tap *wiretap) serve(client net.Conn) {
 		tap.mu.Unlock()
 		_, _ = io.WriteString(daemon, lines.Text()+"\n")
 	}
+}
+
+type delayedWriter struct {
+	client io.Writer
+	tap    *wiretap
+}
+
+func (w delayedWriter) Write(data []byte) (int, error) {
+	if !w.tap.delay.TryLock() {
+		w.tap.isDelaying.Store(true)
+		w.tap.delay.Lock()
+	}
+	w.tap.delay.Unlock()
+	return w.client.Write(data)
 }
 
 // take returns the parameters of the requests with this method, and forgets them.
@@ -250,8 +268,8 @@ func TestArgumentsOfTryLock(t *testing.T) {
 	l, err := c.TryLock(ctx, "tried", 90*time.Second)
 	must(t, err)
 	must(t, l.Unlock(ctx))
-	tap.expect(t, "lock",
-		sentParams{"key": "tried", "wait_ms": 0, "ttl_ms": 90000, "auto_refresh": false})
+	tap.expect(t, "lock", sentParams{
+		"key": "tried", "wait_ms": 0, "ttl_ms": 90000, "lifetime_ms": 90000, "auto_refresh": false})
 }
 
 // A busy key gets two requests: the first attempt, and the place in the queue.
@@ -263,7 +281,7 @@ func TestArgumentsOfLock(t *testing.T) {
 	acquire(t, c, "busy", nil)
 	tap.take("lock")
 	request := func(waitMS any) sentParams {
-		return sentParams{"key": "busy", "wait_ms": waitMS, "ttl_ms": 90000,
+		return sentParams{"key": "busy", "wait_ms": waitMS, "ttl_ms": 90000, "lifetime_ms": 90000,
 			"attempt_timeout_ms": 70000, "auto_refresh": false}
 	}
 	for _, lock := range []func(context.Context, string, time.Duration, rlock.RetryStrategy,

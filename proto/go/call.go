@@ -14,6 +14,11 @@ var repeatableMethods = map[string]bool{
 	"inspect": true, "list": true, "ping": true, "refresh": true, "stats": true, "watch": true,
 }
 
+// canWait reports whether a request with this method can wait, and is withdrawn by an `unlock`.
+func canWait(method string) bool {
+	return method == "lock" || method == "try_lock" || method == "watch"
+}
+
 // Call calls any method of rlock-protocol(7), with its names and units. Unless result is nil, the
 // reply is stored in it as by json.Unmarshal. A lock that is acquired in this way survives a
 // restart of the daemon, but its loss is not reported.
@@ -31,6 +36,7 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 	reply := make(chan *message, 1)
 	r := &request{method: method, params: encoded, isRepeatable: repeatableMethods[method]}
 	r.onReply = func(m *message) { reply <- m }
+	r.hasCooldown = params["at_least_ms"] != nil || params["job"] != nil
 	var target unlockParams
 	_ = json.Unmarshal(encoded, &target) // the daemon reports parameters of the wrong type
 	fences := c.session.rawFences(&target)
@@ -163,7 +169,7 @@ func (s *session) settleRawCall(r *request, reply <-chan *message, target *unloc
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.isClosed:
+	case s.isLeaving:
 		s.forget(r)
 	case r.method == "unlock":
 		s.forget(r)
@@ -176,13 +182,15 @@ func (s *session) settleRawCall(r *request, reply <-chan *message, target *unloc
 		}
 	case !r.isSent:
 		s.forget(r)
-	case r.method == "lock" || r.method == "try_lock" || r.method == "watch":
-		s.unlock(unlockParams{Lock: r.id}, nil)
+	case canWait(r.method):
+		s.unlock(r.withdrawal(), nil)
 		// A detached lock has no id once it is granted, so only its token releases it.
 		r.isRepeatable = false
 		r.onReply = func(m *message) {
 			if token := m.Result.Token; token != "" {
-				params := unlockParams{Key: target.Key, Keys: target.Keys, Token: token}
+				params := r.withdrawal()
+				params.Lock, params.Token = 0, token
+				params.Key, params.Keys = target.Key, target.Keys
 				s.unlock(params, nil)
 			}
 		}

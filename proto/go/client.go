@@ -73,11 +73,18 @@ type Options struct {
 //
 // If the context's deadline passes, the error matches context.DeadlineExceeded, and also ErrHeld or
 // ErrUnavailable. Acquire waits up to half a second longer for the daemon to report that cause.
+// With Options.AtLeast, a grant that comes after the context has ended is released without its
+// cooldown.
 //
 // Locks are not re-entrant. If the context is that of Do or Lock.Context for a lock that excludes
 // this one, and has neither a deadline nor a cancellation of its own, Acquire fails at once with
 // the reason "already_held". With a deadline, the error of the timeout reports that mistake.
 func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lock, error) {
+	return c.acquireWithOptions(ctx, key, options, holderCaller)
+}
+
+func (c *Client) acquireWithOptions(ctx context.Context, key string, options *Options,
+	h holder) (*Lock, error) {
 	if options == nil {
 		options = &Options{}
 	}
@@ -88,11 +95,12 @@ func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lo
 			return nil, withKeys(nestedError(key), params.keys())
 		}
 	}
-	return c.acquire(ctx, params)
+	return c.acquire(ctx, params, h)
 }
 
 // Do acquires the lock with the default options, calls work, and releases the lock, also if work
-// panics. The context of work is cancelled when ctx ends or the lock is lost.
+// panics. The context of work is cancelled when ctx ends, the lock is lost, or the client is
+// closed.
 //
 // If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise it is the
 // error of Acquire or of work, or else the failure of a call of Lock.Rest.
@@ -104,7 +112,7 @@ func (c *Client) Do(ctx context.Context, key string,
 // DoWithOptions is like Do, with the options of Acquire. They can be nil.
 func (c *Client) DoWithOptions(ctx context.Context, key string, options *Options,
 	work func(context.Context, *Lock) error) error {
-	l, err := c.Acquire(ctx, key, options)
+	l, err := c.acquireWithOptions(ctx, key, options, holderFunction)
 	if err != nil {
 		return err
 	}
@@ -114,13 +122,7 @@ func (c *Client) DoWithOptions(ctx context.Context, key string, options *Options
 // runAndRelease is the part of Do that follows the grant.
 func (l *Lock) runAndRelease(ctx context.Context,
 	work func(context.Context, *Lock) error) (err error) {
-	parent := ctx
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		<-l.ctx.Done() // at the latest when the lock is released below
-		cancel()
-	}()
+	defer l.session.endWork()
 	defer func() {
 		switch ended := l.unlock(context.Background()); {
 		case errors.Is(ended, ErrLost) && err != nil:
@@ -131,29 +133,52 @@ func (l *Lock) runAndRelease(ctx context.Context,
 			err = l.publicError(ended)
 		}
 	}()
-	return work(lockContext{Context: ctx, lock: l, parent: parent}, l)
+	return work(l.workContext(ctx), l)
 }
 
-// Close releases all locks of the client, fails its pending calls, and closes the connection. It
-// waits at most 5 seconds for a daemon that is restarting. After that, the client delivers the
-// releases in the background, and the end of the program releases the locks, too. Close returns an
-// error only if the daemon has not confirmed the cooldown of a call of Lock.Rest.
+// workContext returns a context that ends with its parent or with Lock.Context.
+func (l *Lock) workContext(parent context.Context) context.Context {
+	ctx, cancel := withCancelCause(parent)
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	l.cancelWork = cancel
+	if l.state != lockHeld {
+		cancel(nil)
+	} else if l.session.isClosed {
+		cancel(l.closedError())
+	}
+	return lockContext{Context: ctx, lock: l, parent: parent}
+}
+
+// Close fails the client's pending and later calls, and cancels the contexts of its locks. What
+// becomes of a lock depends on the call that has acquired it:
 //
-// Close cancels the contexts of the locks, but does not wait for their work, so stop that work
-// first. A job that still runs counts as failed.
+//   - A lock of Do, DoWithOptions or RunJob stays held until its function ends. Close does not wait
+//     for that, so the function can call it. Since Go 1.20, context.Cause reports the closing.
+//   - A lock of Acquire or Call is released.
+//   - A lock of TryLock, Lock or SingleflightLock stays until its expiration.
+//
+// The connection ends with the last function. Close waits at most 5 seconds for a daemon that is
+// restarting. After that, the client delivers the releases in the background, and the end of the
+// program releases the locks, too. Close returns an error only if the daemon has not confirmed the
+// cooldown of a call of Lock.Rest.
 //
 // A client that is dropped without Close keeps its locks. Once it has none, the garbage collector
 // closes it.
 func (c *Client) Close() (err error) {
 	c.closing.Do(func() {
-		done, cooldowns := c.session.close()
+		done, releases := c.session.close()
+		limited, cancel := context.WithTimeout(context.Background(), replyTime)
+		defer cancel()
 		if done != nil {
-			receive(context.Background(), done, replyTime)
+			receive(limited, done, replyTime)
 		}
-		for _, pending := range cooldowns {
-			if len(pending.reply) == 0 {
+		for _, pending := range releases {
+			switch m := receive(limited, pending.reply, replyTime); {
+			case !pending.needsCooldown:
+			case m == nil:
 				err = withKeys(errNoCooldown, pending.keys)
-			} else if m := <-pending.reply; m.Error != nil && !m.awaitsRedis() {
+			case m.Error != nil && !m.awaitsRedis():
 				err = withKeys(m.Error, pending.keys)
 			}
 		}

@@ -155,10 +155,18 @@ func (e *lossDuringWork) Unwrap() error {
 // timeoutError describes a wait that has timed out, with data as in the daemon's error.
 func timeoutError(key string, data map[string]any) *Error {
 	message := fmt.Sprintf("timed out waiting for %q", key)
-	if data["cause"] == causeHeld {
+	if data["foreign"] == true {
+		message += ": the key is held by another program, without rlockd"
+	} else if data["cause"] == causeHeld {
 		message += ": somebody else holds the lock"
 	}
 	return &Error{Reason: "timeout", Message: message, Data: data}
+}
+
+// isForeign reports whether the error is a refusal by the key of a program without rlockd.
+func isForeign(err error) bool {
+	var refusal *Error
+	return errors.As(err, &refusal) && refusal.Data["foreign"] == true
 }
 
 func unavailableData(lastError string) map[string]any {

@@ -29,6 +29,13 @@ func (c *Client) PassIfWaiting(requests int, d time.Duration) bool {
 	return true
 }
 
+// IsIdle reports whether the client has no requests or locks in its tables.
+func (c *Client) IsIdle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.flights) == 0 && len(c.monitors) == 0 && c.session.isIdle()
+}
+
 // UTCOffsetOfTick spares a test a change of time.Local, which other goroutines read.
 func UTCOffsetOfTick(t time.Time) int64 {
 	return tickAt(t).UTCOffsetMS

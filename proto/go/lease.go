@@ -18,6 +18,7 @@ type lease struct {
 	validUntil time.Duration // the bootTime until which all keys are certainly held
 	span       time.Duration // the longest validity that the lock has had: usually about its ttl
 	checkAt    time.Duration // the bootTime of the next check; 0 if there is none
+	expiresAt  time.Duration // the bootTime by which the lifetime has ended; 0 if there is none
 	atRisk     chan struct{}
 }
 
@@ -35,6 +36,9 @@ func (l *Lock) extend(v validity) {
 		e.atRisk = make(chan struct{})
 	}
 	e.validUntil = validUntil
+	if l.params.LifetimeMS != 0 {
+		e.expiresAt = bootTime() + duration(l.params.LifetimeMS)
+	}
 	span := duration(v.ValidForMS)
 	if span == 0 { // notifications have only the instant
 		span = validUntil - bootTime()
@@ -93,6 +97,9 @@ func (l *Lock) check(now time.Duration) {
 	case l.state == lockLost && now < e.validUntil:
 		// The holder can use the rest of the lease to stop.
 		l.scheduleCheck(e.validUntil)
+	case l.state == lockLost && now < e.expiresAt:
+		// The validity ends a little before the lifetime, and `unlock` would free the key early.
+		l.scheduleCheck(e.expiresAt)
 	case l.state == lockLost && len(l.params.Keys) > 0:
 		// The keys that were not lost stay locked until Unlock.
 	case l.state == lockLost:
@@ -116,6 +123,10 @@ func (l *Lock) check(now time.Duration) {
 	default:
 		// The daemon might come back and renew the keys, so they need an `unlock`.
 		l.lose("expired")
-		l.release()
+		if now < e.expiresAt {
+			l.scheduleCheck(e.expiresAt)
+		} else {
+			l.release()
+		}
 	}
 }

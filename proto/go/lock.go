@@ -14,14 +14,19 @@ type Lock struct {
 	request *request // stays open until lockEnded; its id identifies the lock
 	params  *lockParams
 	ctx     context.Context
-	cancel  context.CancelFunc
+	cancel  func(cause error)
 	wanted  chan struct{}
+	notHeld chan struct{} // closed when the lock is lost or has ended
 
-	settled chan struct{} // closed when refusal or fences has its final value
-	refusal *Error
+	settled chan struct{} // closed when the request has been granted or refused
+	refusal *Error        // final after stopWaiting
 	fences  map[string]int64
 
 	// The session's mutex guards the remaining members.
+	isHandedOver bool              // the caller has got the grant
+	isWorking    bool              // the grant was handed over to a function, which releases it
+	cancelWork   func(cause error) // cancels the context of that function; nil before it begins
+
 	state     lockState
 	lease     lease
 	loss      *Error        // why the lock was lost, or nil
@@ -36,19 +41,21 @@ func newLock(s *session, params *lockParams) *Lock {
 		session: s,
 		params:  params,
 		wanted:  make(chan struct{}),
+		notHeld: make(chan struct{}),
 		settled: make(chan struct{}),
 		lease:   lease{atRisk: make(chan struct{})},
 	}
 	l.request = &request{method: "lock", params: params, isRepeatable: true, lock: l}
+	l.request.hasCooldown = params.AtLeastMS != 0 || params.Job != nil
 	if params.Job != nil {
 		l.request.giveUpAt = time.Now().Add(params.Job.waitForDaemon())
 	}
-	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.ctx, l.cancel = withCancelCause(context.Background())
 	return l
 }
 
-// Context returns a context that is cancelled when the lock is lost or released. It does not
-// inherit from the context that was passed to Acquire; Do joins the two.
+// Context returns a context that is cancelled when the lock is lost or released, or its client is
+// closed. It does not inherit from the context that was passed to Acquire; Do joins the two.
 func (l *Lock) Context() context.Context {
 	return lockContext{Context: l.ctx, lock: l}
 }
@@ -115,7 +122,12 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	}}
 	s.mu.Lock()
 	if l.state == lockHeld && ctx.Err() == nil {
-		r.params = refreshParams{Lock: l.request.id, Note: note}
+		params := refreshParams{Lock: l.request.id, Note: note}
+		if l.params.isDropIn() {
+			// With only a lifetime, the daemon would not renew the lease in Redis.
+			params.TTLMS, params.LifetimeMS = l.params.TTLMS, l.params.LifetimeMS
+		}
+		r.params = params
 		s.submit(r)
 	}
 	s.mu.Unlock()
@@ -130,7 +142,7 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	select {
 	case err := <-reply:
 		return err
-	case <-l.ctx.Done():
+	case <-l.notHeld:
 	case <-ctx.Done():
 	case <-timer.C:
 	}

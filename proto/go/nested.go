@@ -60,7 +60,7 @@ func (l *Lock) excludes(query *conflictQuery) (key string, ok bool) {
 	own, other := l.params, query.params
 	hasPermitsLeft := own.Limit > 1 && permitsOf(own)+permitsOf(other) <= other.Limit
 	canShare := (own.Mode != "" && other.Mode != "") || hasPermitsLeft
-	if canShare || l.session.path != query.path || l.ctx.Err() != nil {
+	if canShare || l.session.path != query.path || isClosed(l.notHeld) {
 		return "", false
 	}
 	for _, key := range other.keys() {

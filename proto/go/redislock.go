@@ -34,29 +34,32 @@ func (r *FixIntervalRetry) Next() (time.Duration, bool) {
 // to 24 hours) unless the program calls Refresh or AutoRefresh. New programs should use Acquire
 // with Options.NoWait. If others hold the lock, the error is ErrFailedToPreemptLock.
 //
-// Unlike in redis-lock, the lock also ends with its process. To keep a key locked after the process
-// has exited, use Acquire with Options.AtLeast.
+// Without Unlock, the key stays locked until the expiration, even if the client is closed or the
+// process ends.
 //
 // While Redis is down, TryLock fails at once with ErrUnavailable, and so do Refresh and Unlock of
 // its lock.
 func (c *Client) TryLock(ctx context.Context, key string, expiration time.Duration) (*Lock, error) {
-	return c.try(ctx, key, expiration, 0)
+	l, err := c.try(ctx, key, expiration, 0)
+	return l, dropInError(err)
 }
 
 // Lock is redis-lock's call, and its lock is not renewed: it ends after the expiration unless the
-// program calls Refresh or AutoRefresh. As with TryLock, it also ends with its process. New
-// programs should use Acquire or Do.
+// program calls Refresh or AutoRefresh. New programs should use Acquire or Do.
 //
 // Lock waits until the context ends or the strategy allows no more attempts. An attempt in Redis
 // can take as long as the timeout. Between the attempts the request is in the daemon's queue, so it
 // is granted in order, and as soon as the lock is free.
 //
 // The error is ErrFailedToPreemptLock if others held the lock until the end. It matches
-// context.DeadlineExceeded if the context or the attempts have timed out. It matches
-// ErrUnavailable once Redis has been unusable for 3 seconds, whatever the strategy allows.
+// context.DeadlineExceeded if the context or the attempts have timed out, and then says so if
+// a program without rlockd has the key. It matches ErrUnavailable once Redis has been unusable for
+// 3 seconds, whatever the strategy allows.
 func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (granted *Lock, err error) {
 	granted, err = c.try(ctx, key, expiration, timeout)
+	wasForeign := isForeign(err)
+	err = dropInError(err)
 	mightSucceed := err == ErrFailedToPreemptLock || errors.Is(err, context.DeadlineExceeded) ||
 		lastErrorOf(err) != ""
 	if !mightSucceed || ctx.Err() != nil {
@@ -78,12 +81,14 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	}()
 	redis := c.startMonitor(key)
 	defer c.stopMonitor(key, redis)
+	redis.isForeign.Store(wasForeign)
 	for isWaiting && awaitNextAttempt(ctx, l, redis, pause) {
 		pause, isWaiting = retry.Next()
 	}
-	reply := l.withdraw()
+	reply := l.stopWaiting(ctx.Err() != nil, holderCaller)
 	if reply == nil {
-		return l.outcome()
+		granted, err = l.outcome()
+		return granted, dropInError(err)
 	}
 
 	if isClosed(redis.failed) && ctx.Err() == nil {
@@ -93,7 +98,7 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	// The reply to the withdrawal says what was in the way.
 	switch m := receive(ctx, reply, replyTime); {
 	case ctx.Err() != nil:
-		return nil, ctx.Err()
+		return nil, redis.explain(ctx.Err(), key)
 	case m == nil || c.session.isDown():
 		return nil, l.publicError(c.session.unreachable())
 	case m.Result.Cause == "":
@@ -134,7 +139,8 @@ type flight struct {
 // SingleflightLock is like Lock, but of the goroutines that want a key, only one at a time asks the
 // daemon and uses up its attempts. If Redis is unusable, they all fail together.
 func (c *Client) SingleflightLock(ctx context.Context, key string, expiration time.Duration,
-	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
+	retry RetryStrategy, timeout time.Duration) (_ *Lock, err error) {
+	var redis *monitor // tells a waiting goroutine what is in the way
 	for {
 		c.mu.Lock()
 		f := c.flights[key]
@@ -148,6 +154,11 @@ func (c *Client) SingleflightLock(ctx context.Context, key string, expiration ti
 			return l, err
 		}
 		c.mu.Unlock()
+		if redis == nil {
+			redis = c.startMonitor(key)
+			defer c.stopMonitor(key, redis)
+			defer func() { err = redis.explain(err, key) }()
+		}
 		select {
 		case <-f.ended:
 		case <-ctx.Done():
@@ -166,13 +177,13 @@ func (c *Client) endFlight(key string) {
 	delete(c.flights, key)
 }
 
-// try makes one attempt.
+// try makes one attempt. Its error must be passed to dropInError.
 func (c *Client) try(ctx context.Context, key string,
 	expiration, timeout time.Duration) (*Lock, error) {
 	params := dropInParams(key, expiration, timeout)
 	params.Wait.isTry = true
 	began := time.Now()
-	l, err := c.acquire(ctx, params)
+	l, err := c.acquire(ctx, params, holderCaller)
 
 	// In redis-lock, an attempt that Redis does not answer ends with context.DeadlineExceeded.
 	var refusal *Error
@@ -192,9 +203,9 @@ func (l *Lock) AutoRefresh(interval, timeout time.Duration) error {
 	}
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	for l.ctx.Err() == nil {
+	for !isClosed(l.notHeld) {
 		select {
-		case <-l.ctx.Done():
+		case <-l.notHeld:
 		case <-ticker.C:
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			_ = l.Refresh(ctx) // a loss ends the loop
@@ -210,7 +221,12 @@ func (l *Lock) AutoRefresh(interval, timeout time.Duration) error {
 }
 
 func dropInParams(key string, expiration, timeout time.Duration) *lockParams {
-	return &lockParams{Key: key, TTLMS: millis(expiration), AttemptTimeoutMS: millis(timeout)}
+	return &lockParams{
+		Key:              key,
+		TTLMS:            millis(expiration),
+		LifetimeMS:       millis(expiration),
+		AttemptTimeoutMS: millis(timeout),
+	}
 }
 
 // isDropIn reports whether the request comes from a call of redis-lock. Only those are not renewed.
@@ -218,16 +234,22 @@ func (p *lockParams) isDropIn() bool {
 	return !p.AutoRefresh
 }
 
-// publicError adds the lock's keys to an error. Callers of redis-lock's calls, however, get the
-// very values that they compare with ==.
+// publicError adds the lock's keys to an error, or converts it for a call of redis-lock.
 func (l *Lock) publicError(err error) error {
+	err = withKeys(err, l.params.keys())
+	if l.params.isDropIn() {
+		return dropInError(err)
+	}
+	return err
+}
+
+// dropInError returns the very values that callers of redis-lock's calls compare with ==.
+func dropInError(err error) error {
 	switch {
-	case err == nil:
-		return nil
-	case l.params.isDropIn() && errors.Is(err, ErrFailedToPreemptLock):
+	case errors.Is(err, ErrFailedToPreemptLock):
 		return ErrFailedToPreemptLock
-	case l.params.isDropIn() && errors.Is(err, ErrLockNotHold):
+	case errors.Is(err, ErrLockNotHold):
 		return ErrLockNotHold
 	}
-	return withKeys(err, l.params.keys())
+	return err
 }

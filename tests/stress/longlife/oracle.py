@@ -25,6 +25,8 @@ def or_never(ms: int | str | None) -> int:
 
 
 def least_validity(hold: Hold, refresh: Request) -> float:
+    if refresh.params.keys() - {"lock", "key", "fence"} == {"lifetime_ms"}:
+        return refresh.sent_at  # the lease is not renewed
     return min(refresh.sent_at + hold.ttl * VALID_PART, hold.lifetime_until)
 
 
@@ -161,6 +163,10 @@ class Oracle:
             hold.note = params.get("note", hold.note)
             if "max_hold_ms" in params:
                 hold.hold_until = min(now + or_never(params["max_hold_ms"]), NEVER)
+            if "lifetime_ms" in params:
+                hold.lifetime_until = now + params["lifetime_ms"]
+                hold.valid_until = min(hold.valid_until, hold.lifetime_until)
+                hold.renewed_until = min(hold.renewed_until, hold.lifetime_until)
             if "ttl_ms" in params:
                 hold.ttl = params["ttl_ms"]
                 hold.key.longest_ttl = max(hold.key.longest_ttl, hold.ttl)

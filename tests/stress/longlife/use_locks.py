@@ -30,6 +30,7 @@ class UseLocks(Steps):
             self.use_stale_fence: 0.5,
             self.set_note_of_other: 0.5,
             self.cancel: 2,
+            self.withdraw_grant: 0.5,
             self.force_unlock: 1,
             self.end_any_cooldown: 1,
             self.batch: 2,
@@ -119,6 +120,8 @@ class UseLocks(Steps):
         hold = self._any_hold()
         if hold and (hold.lock_id is None or hold.client.is_whole(hold.lock_id)):
             changes = self.dice.changes(is_detached=False)
+            if hold.job is None:
+                changes |= self.dice.some(0.15, lifetime_ms=self.dice.duration())
             self.world.call(hold.client, "refresh", **self._name_lock(hold), **changes)
 
     def ask_if_held(self) -> None:
@@ -223,6 +226,19 @@ class UseLocks(Steps):
             result["cancelled"] == (request.error == "cancelled"),
             f"cancel returns {result}, but the reply to {request} is {request.reply}",
         )
+
+    def withdraw_grant(self) -> None:
+        """The program gives up at the instant of its grant, which then leaves no cooldown."""
+        world, client = self.world, self.any_client()
+        if not (free := world.progress.free_keys()):
+            return
+        key = self.dice.choice(free)
+        rests_until, free_at = key.past.rests_until, key.free_at
+        if world.call(client, "try_lock", key=key.name, at_least_ms=self.dice.duration()).result:
+            world.call(client, "unlock", **client.holds[key.name].target, had=False)
+            key.past, key.free_at = key.past._replace(rests_until=rests_until), free_at
+            again = world.call(client, "try_lock", key=key.name)
+            expect(again.error != "held", f"{again} is refused after an unused grant")
 
     def force_unlock(self) -> None:
         client, params = self.any_client(), self.dice.some(0.4, now=True, any_type=True)

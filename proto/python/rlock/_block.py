@@ -3,6 +3,7 @@
 """A block: the time from a lock's __enter__() to its __exit__()."""
 
 import asyncio
+import weakref
 from typing import Any, Optional
 
 from rlock import _nesting
@@ -16,6 +17,7 @@ class Block:
 
     claim: Optional[Claim] = None  # what the end of the block releases; None unless it is open
     outer: Optional["Block"] = None  # an open block of the same owner on the same object
+    lock: Optional["weakref.ref[Any]"] = None  # the object; None once the caller has left the block
     _task: Any = None  # the task to cancel if the lock is lost
     _has_cancelled = False
 
@@ -37,16 +39,27 @@ class Block:
 
     def leave(self) -> None:
         """Notes that the thread or task is no longer within the block."""
-        self._task = None
+        self.lock = self._task = None
         if self.position is not None:
             self.position.leave()
+
+    def is_running(self) -> bool:
+        """False also if the program has dropped the object without calling __exit__()."""
+        return self.lock is not None and self.lock() is not None
 
     def guard_task(self, claim: Claim) -> None:
         """Cancels the current task when the lock is lost."""
         self._task = asyncio.current_task()
         self._cancellations_before = count_cancellations(self._task)
         loop = asyncio.get_running_loop()
-        claim.lost.subscribe(lambda: call_in_loop(loop, self._cancel))
+
+        def on_lost() -> None:
+            # Client.close() also sets the event. A cancellation would then release a lock under
+            # which a thread of the task might still work.
+            if claim.loss is not None:
+                call_in_loop(loop, self._cancel)
+
+        claim.lost.subscribe(on_lost)
 
     def _cancel(self) -> None:
         task = self._task

@@ -16,9 +16,10 @@ from rlock import _request, _warnings
 from rlock._arguments import Duration, check, key_params, seconds
 from rlock._errors import ArgumentError, Json, UnavailableError, name_keys
 from rlock._keeper import Keeper
+from rlock._owner import current_owner
 from rlock._session import End, Session
 from rlock._threads import program_has_other_threads
-from rlock._waiting import perform, perform_async
+from rlock._waiting import perform, perform_async, wait_for
 
 if TYPE_CHECKING:
     from rlock.testing._sessions import Sessions
@@ -77,14 +78,20 @@ class Client:
         return await perform_async(self._open(request.keys), request)
 
     def close(self) -> None:
-        """Releases all locks of this client. The client can be used again. If it has locks and
-        the daemon is away, this waits for a few seconds, and then goes on in the background."""
+        """Ends this client's waits, and releases its locks except those that are still in use: by
+        a block, a decorated function or a job, or by another living thread or task that has called
+        acquire(). Such a lock stays valid until its work ends, and its event `lost` is set to ask
+        the work to stop. This call neither waits for the work nor cancels a task.
+
+        The client can be used again. If it has locks and the daemon is away, this waits for a few
+        seconds, and then goes on in the background."""
+        closers = (current_owner(), weakref.ref(threading.current_thread()))
         if (sessions := double) is not None:
-            sessions.close(self)
+            sessions.close(self, closers)
         session = self._session
         if session is not None and session.is_open():
             give_up_at = time.monotonic() + session.patience_for_ending()
-            session.close(End.CLOSED)
+            _await_unlocks(session, session.close_after_work(closers))
             _await_farewell(session, give_up_at)
 
     def _open(self, keys: Sequence[str] = ()) -> Session:
@@ -93,14 +100,15 @@ class Client:
         if (sessions := double) is not None:
             return sessions.open(self)
         session = self._session
-        if session is not None and session.end is None and session.pid == os.getpid():
+        if session is not None and session.takes_requests():
             return session
         with _starting.setdefault(os.getpid(), threading.RLock()):  # reentrant, for signal handlers
             session = self._session
-            final_end = End.EXIT if threading.current_thread().daemon else None
-            if session is None or session.is_inherited() or session.end not in (None, final_end):
-                session = self._begin_session(keys)
-            return session
+            if session is not None and not session.is_inherited():
+                is_final = session.end is End.EXIT and threading.current_thread().daemon
+                if is_final or session.takes_requests():
+                    return session
+            return self._begin_session(keys)
 
     def _begin_session(self, keys: Sequence[str]) -> Session:
         if not _request.CAN_HAVE_DAEMON:
@@ -125,6 +133,14 @@ class Client:
             session.close(End.CLOSED)
             raise
         return session
+
+
+def _await_unlocks(session: Session, unlocks: Sequence[_request.Request]) -> None:
+    if session.is_keeper():
+        return
+    for unlock in unlocks:
+        wait_for(session, unlock)
+    _warnings.warn_of_unconfirmed(session.path, [each for each in unlocks if each.reply == {}])
 
 
 def _await_farewell(session: Session, give_up_at: float) -> None:
@@ -245,7 +261,7 @@ class Watch:
         return has_changed
 
     def _can_retry(self, session: Session) -> bool:
-        return "seen" in self._params and session.is_open()
+        return "seen" in self._params and session.takes_requests()
 
 
 def _list_sessions() -> List[Session]:

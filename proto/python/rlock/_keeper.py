@@ -103,6 +103,8 @@ class Keeper:
             is_used = session.needs_connection and (session.requests or session.held_by_calls)
             if self._is_orphan and not is_used:
                 return
+            if session.is_closing and not session.needs_connection:  # the last unlock was given up
+                return
             if connection is not None:
                 # While callers read their own replies, these must not wake this thread.
                 is_idle, seen_id = session.last_id == seen_id, session.last_id

@@ -5,6 +5,7 @@
 import asyncio
 import sys
 import threading
+import weakref
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, Coroutine, Dict, Optional, Tuple, Type
 from typing import TypeVar, Union, cast
@@ -160,14 +161,14 @@ class Lock:
     def refresh(self, ttl: Optional[Duration] = None, note: Optional[str] = None) -> None:
         """Renews the lease in Redis now, optionally with another ttl or note."""
         claim = self._claim_to_act_on(current_owner())
-        perform(claim.session, _prepare_refresh(claim, ttl, note))
+        perform(claim.session, prepare_refresh(claim, ttl, note))
 
     async def refresh_async(
         self, ttl: Optional[Duration] = None, note: Optional[str] = None
     ) -> None:
         """refresh() for asyncio."""
         claim = self._claim_to_act_on(current_owner())
-        await perform_async(claim.session, _prepare_refresh(claim, ttl, note))
+        await perform_async(claim.session, prepare_refresh(claim, ttl, note))
 
     def rest(self, at_least: Duration) -> None:
         """Keeps the key locked for this long after the grant, even if it is released earlier. The
@@ -202,7 +203,7 @@ class Lock:
 
     @property
     def lost(self) -> threading.Event:
-        """Set when the lock is lost, but not when it is released."""
+        """Set when the lock is lost or its client is closed, but not when it is released."""
         return self._claim_to_read().lost
 
     @property
@@ -308,14 +309,17 @@ class Lock:
     def _acquire(self, block: Optional[Block] = None, frame: Optional[FrameType] = None) -> "Lock":
         """`frame` is the caller of __enter__(), if there is a block."""
         claim = self._prepare()
+        was_delivered = claim.is_delivered  # by try_lock()
         try:
             self._register(claim, block, frame)
             if not claim.fences:
                 perform(claim.session, claim)
+            claim.is_delivered = True
+            return self
         except BaseException as error:
+            claim.is_delivered = was_delivered
             self._fail(claim, block, error)
             raise
-        return self
 
     async def _acquire_async(
         self,
@@ -324,6 +328,7 @@ class Lock:
         caller: Optional[Owner] = None,
     ) -> "Lock":
         claim = self._prepare()
+        was_delivered = claim.is_delivered
         try:
             claim.caller = caller or claim.owner
             self._register(claim, block, frame)
@@ -331,10 +336,12 @@ class Lock:
                 await perform_async(claim.session, claim)
             if block is not None:
                 block.guard_task(claim)
+            claim.is_delivered = True
+            return self
         except BaseException as error:
+            claim.is_delivered = was_delivered
             self._fail(claim, block, error)
             raise
-        return self
 
     def _prepare(self) -> Claim:
         owner = current_owner()
@@ -352,6 +359,8 @@ class Lock:
         return claim
 
     def _register(self, claim: Claim, block: Optional[Block], frame: Optional[FrameType]) -> None:
+        if block is not None:
+            block.lock = weakref.ref(self)
         self._claims.add(claim, block)
         self._latest = claim
         _nesting.remember(claim)
@@ -452,7 +461,7 @@ def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
         _warnings.warn_of_pending_release(claim.session.path)
 
 
-def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:
+def prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:
     params: Json = {"lock": claim.id}
     if ttl is not None:
         params["ttl_ms"] = milliseconds("ttl", ttl)

@@ -3,6 +3,7 @@
 """Tells the threads and tasks apart that share a lock object."""
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import threading
@@ -20,6 +21,16 @@ def current_owner() -> Owner:
     """Identifies the running task, or else the thread."""
     loop = asyncio._get_running_loop()
     return weakref.ref((loop and asyncio.current_task(loop)) or threading.current_thread())
+
+
+def is_alive(owner: Owner) -> bool:
+    """Whether the thread or task can still run."""
+    runner: Any = owner()
+    if isinstance(runner, threading.Thread):
+        with contextlib.suppress(RuntimeError):  # an ended thread that `threading` has not started
+            return runner.is_alive()
+        return False
+    return runner is not None and not runner.done() and not runner.get_loop().is_closed()
 
 
 def returns_coroutine(function: _Function) -> _Function:

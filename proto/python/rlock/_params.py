@@ -12,12 +12,13 @@ INTEGERS = {  # the minimum, the maximum, and whether null is allowed
     "ttl_ms": (100, 86_400_000, False),
     "wait_ms": (0, 315_360_000_000, True),
     "max_hold_ms": (1, 315_360_000_000, True),
+    "lifetime_ms": (1, 315_360_000_000, False),
     "at_least_ms": (0, 604_800_000, False),
     "overdue_ms": (1000, 34_560_000_000, False),
     "limit": (1, 1_000_000, False),
     "permits": (1, 1_000_000, False),
 }
-_FLAGS = ("auto_refresh", "fail_fast", "wanted", "early_reply")
+_FLAGS = ("auto_refresh", "fail_fast", "wanted", "early_reply", "had")
 _ALWAYS_VALID = ("lock", "mode", "job", "exit_status")  # the library chooses or checks their values
 _KEYS_MAX = 32
 _KEY_SIZE_MAX = 512

@@ -84,6 +84,11 @@ def force_unlock_after_restart(key):
     rlock.call("force_unlock", key=key, now=True)
 
 
+def end_all_locks():
+    """Unlike Client.close(), this also ends the locks of open blocks."""
+    rlock._client.default_client()._open().close(rlock._session.End.CLOSED)
+
+
 def job_record(key):
     """It is empty while Redis lacks the record, or is unavailable."""
     with suppress(rlock.UnavailableError):

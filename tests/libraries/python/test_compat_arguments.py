@@ -118,6 +118,10 @@ class ForAsyncio(Arguments, TappedCase):
     def finish(self, coroutine):
         return asyncio.run(coroutine)
 
+    # Effect of compat.asyncio.Lock.acquire(sleep)
+    def test_sleep_changes_no_request(self):
+        self.assertEqual(self.request(self.make(), sleep=7), self.request(self.make()))
+
     def release_within_block(self, lock):
         async def work():
             async with lock:

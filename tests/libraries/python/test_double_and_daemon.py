@@ -11,6 +11,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from unittest import mock
 
 from stage import DAY, LONG, Alone, Case, ask, rlock, state, wait_until
 
@@ -247,6 +248,31 @@ class Behaviour:
         self.assertEqual(data, {"why": "closed", "key": self.a})
         self.assert_free(self.a, self.b, client=client)
         client.close()
+
+    def test_close_leaves_a_block_its_lock(self):
+        client = rlock.Client()
+        with rlock.lock(self.a, client=client) as lock:
+            rlock.lock(self.b, client=client).acquire()
+            client.close()
+            self.assertTrue(lock.lost.is_set() and lock.valid())
+            self.assert_taken(self.a)
+            self.assert_free(self.b)
+        self.assert_free(self.a)
+
+    def test_grant_that_the_caller_has_not_got_leaves_no_cooldown(self):
+        job = rlock.job(self.b, once_per=DAY)(list)
+        for act in (rlock.lock(self.a, at_least=HOUR).acquire, job):
+            with mock.patch("rlock._request.Claim.result", side_effect=KeyboardInterrupt):
+                self.assertRaises(KeyboardInterrupt, act)
+        rlock.lock(self.a, self.b, wait=LONG).acquire().release()
+
+    def test_drop_in_keeps_its_timeout_after_close(self):
+        for key, timeout in ((self.a, HOUR), (self.b, 0.1)):
+            self.assertTrue(compat.Lock(None, key, timeout=timeout).acquire())
+        rlock._client.default_client().close()
+        rlock.lock(self.b, wait=LONG).acquire().release()
+        self.assert_taken(self.a)
+        self.locks.make_free(self.a)
 
     def test_errors_name_their_keys(self):
         def check(kind, act, suffix, key):

@@ -113,8 +113,19 @@ class DaemonIsAway(Case):
     def test_release_waits(self):
         self.assert_waits(self.lock.release, lambda: not self.lock)
 
+    def leave_the_lock_to_an_ended_thread(self):
+        self.lock.release()
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(self.lock.acquire).result()
+
     def test_close_waits(self):
+        self.leave_the_lock_to_an_ended_thread()
         self.assert_waits(self.client.close, lambda: self.session.end)
+
+    def test_close_waits_beside_a_block(self):
+        self.leave_the_lock_to_an_ended_thread()
+        with rlock.lock("other", ttl=HOUR, client=self.client):
+            self.assert_waits(self.client.close, lambda: self.session.is_closing)
 
     def test_exit_waits(self):
         with mock.patch("rlock._client._sessions", {self.session}):

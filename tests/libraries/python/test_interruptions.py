@@ -78,6 +78,18 @@ class Signals(Case):
                 break
         self.bystander.refresh()
 
+    def test_handler_closes_the_client_at_each_step(self):
+        """The block either does not begin, or has its lock to the end."""
+        client = self.open_client()
+        for n in itertools.count():
+            client.call("ping")
+            with contextlib.suppress(rlock.UnavailableError), at_step(n, client.close) as reached:
+                with rlock.lock("k", client=client) as lock:
+                    self.assertTrue(lock.valid())
+            if not reached:
+                break
+            rlock.lock("k", wait=LONG).acquire().release()
+
     def test_signal_at_the_end_of_a_block(self):
         def at_the_end(frame, event, _):
             if event == "call" and frame.f_code.co_name == "__exit__":

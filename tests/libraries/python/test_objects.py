@@ -16,7 +16,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Alone, Case, rlock, state, wait_until
+from stage import LONG, Alone, Case, end_all_locks, rlock, state, wait_until
 
 # rlock.lock("k", wait=60, client=rlock.Client("sock")), pickled by that version while it was held.
 PICKLE_OF_0_8_0 = (
@@ -224,7 +224,7 @@ class SharedObject(Case):
         with mock.patch.object(rlock.Lock, "__aexit__") as end:
             asyncio.run(use_async())
         end.assert_awaited_once()
-        rlock._client.default_client().close()
+        end_all_locks()
 
     def test_generator_sees_its_lock_in_any_thread(self):
         def stream():

@@ -16,7 +16,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from stage import LONG, Case, Interrupted, rlock
+from stage import LONG, Case, Interrupted, end_all_locks, rlock
 
 N_STEPS = 40
 
@@ -359,7 +359,7 @@ class Ownership(Case):
         try:
             await World(self, seed).run()
         finally:
-            rlock._client.default_client().close()
+            end_all_locks()
 
 
 if __name__ == "__main__":

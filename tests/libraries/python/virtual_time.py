@@ -11,7 +11,9 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import DAY, LONG, Case, FakeDaemon, ask, example, rlock, state, wait_until
+from stage import DAY, LONG, Case, FakeDaemon, ask, example, redis, rlock, state, wait_until
+
+from rlock import compat
 
 TTL = 60
 
@@ -219,6 +221,17 @@ class VirtualTime(Case):
         with self.assertRaises(rlock.LostError):
             exec(example("python-short"), {"rlock": rlock, "fill_cache": hang})
         self.assertEqual(states, ["free"])
+
+    def test_drop_in_keeps_its_key_until_the_very_end(self):
+        """The holder's validity ends 1% earlier."""
+        session = rlock._client.default_client()._open()
+        self.assertTrue(compat.Lock(None, "once", timeout=1000).acquire())
+        for seconds, is_free in ((995, False), (6, True)):
+            self.pass_everywhere(seconds)
+            for _ in range(3):  # the doubt, the loss, and what follows it
+                session.check_deadlines()
+                rlock.call("ping")
+            self.assertEqual(redis("EXISTS", "once") == ":0", is_free)
 
     def test_other_keys_of_an_expired_lock(self):
         client = self.open_client()

@@ -3,6 +3,7 @@
 """A lock with a lifetime of any length, as in redis-py. All times are in seconds."""
 
 import contextlib
+import math
 import sys
 import threading
 import time
@@ -10,11 +11,14 @@ from types import CodeType, FrameType
 from typing import Any, Iterator, Optional, Set, Tuple
 
 import rlock
+from rlock._lock import prepare_refresh
 from rlock._owner import Owner
-from rlock._request import Claim
+from rlock._request import Claim, Request
 
 TTL_MIN = 0.1  # the daemon refuses less
 TTL_MAX = 86400.0  # the daemon refuses more
+_RESOLUTION = 0.001  # of the times in Redis
+_LIFETIME_MAX = 315_360_000  # the daemon refuses more
 _RENEWALS_PER_TTL = 24
 
 
@@ -22,8 +26,13 @@ def ttl_for(lifetime: float) -> float:
     return min(max(float(lifetime), TTL_MIN), TTL_MAX)
 
 
+def lifetime_ms_for(lifetime: float) -> int:
+    return math.ceil(min(max(float(lifetime), TTL_MIN), _LIFETIME_MAX) * 1000)
+
+
 class Lease:
-    """A lock that lives longer than the longest ttl is renewed by a timer."""
+    """A lock that lives longer than the longest ttl is renewed by a timer. After the end of the
+    program, the daemon keeps the key locked for the rest of the lifetime."""
 
     is_thread_local = False  # no other thread can release the lock
     # The caller of __enter__(): the id of its frame, its code and its position. A reference to the
@@ -81,17 +90,26 @@ class Lease:
         """Whether a refresh can ask Redis. Shortly before the end, it would prolong the lock."""
         return self.lock.valid() and (self._ends_at is None or self._left() > TTL_MIN)
 
+    def expires(self) -> bool:
+        return self._ends_at is not None
+
     @contextlib.contextmanager
-    def extension(self, additional_time: float, replace_ttl: bool) -> Iterator[float]:
-        """Yields the ttl for the refresh. The new end counts at once, because a refresh that
+    def extension(self, additional_time: float, replace_ttl: bool) -> Iterator[Request]:
+        """Yields the refresh to perform. The new end counts at once, because a refresh that
         another task sends meanwhile must not restore the old one."""
+        lifetime = float(additional_time) + (0 if replace_ttl else self._left())
+        if lifetime < _RESOLUTION:  # redis-py then only checks that it owns the lock
+            yield prepare_refresh(self.claim, self.ttl(), None)
+            return
         before = self._ends_at
-        lifetime = max(float(additional_time) + (0 if replace_ttl else self._left()), TTL_MIN)
+        refresh = prepare_refresh(self.claim, ttl_for(lifetime), None)
+        refresh.params["lifetime_ms"] = lifetime_ms_for(lifetime)
         try:
-            self._live_for(lifetime)
-            yield ttl_for(lifetime)
+            self._live_for(max(lifetime, TTL_MIN))
+            yield refresh
         except rlock.Error:
             self._live_for((before or 0) - time.monotonic())
+            self._ends_at = before  # None remains None
             raise
 
     def _live_for(self, lifetime: float) -> None:

@@ -69,8 +69,7 @@ class Controller:
             broker.set_available(True)
 
     def disable(self) -> None:
-        """Ends all locks and waits of the double, like Client.close(). Later requests go to the
-        real daemon."""
+        """Ends all locks and waits of the double. Later requests go to the real daemon."""
         if _client.double is self._sessions:
             _client.double = None
         self._sessions.disable()

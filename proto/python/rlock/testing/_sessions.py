@@ -6,12 +6,13 @@ keeper. Everything above them, such as lock objects and errors, is the real libr
 import os
 import threading
 import weakref
-from typing import Any, Dict, Optional
+from typing import Any, Container, Dict, Optional
 
 from rlock._client import Client
 from rlock._connection import Bell
 from rlock._errors import Json
 from rlock._event import Event
+from rlock._owner import Owner
 from rlock._params import refusal_of
 from rlock._request import Claim, RawCall, Request
 from rlock._session import End, Session
@@ -52,17 +53,17 @@ class Sessions:
         self.check_fork()
         with self.broker.mutex:
             session = self._of_client.get(client)
-            if session is None or session.end is not None:
+            if session is None or session.end is not None or session.is_closing:
                 session = self._of_client[client] = _Session(client.path, self)
                 self._all.add(session)
             if self.is_disabled:  # by another thread, just now
                 session.close(End.CLOSED)
             return session
 
-    def close(self, client: Client) -> None:
+    def close(self, client: Client, closers: Container[Owner]) -> None:
         session = self._of_client.get(client)
         if session is not None:
-            session.close(End.CLOSED)
+            session.close_after_work(closers)
 
     def disable(self) -> None:
         if self._pid != os.getpid():  # a thread that the child lacks might hold the mutex

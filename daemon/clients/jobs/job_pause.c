@@ -113,8 +113,11 @@ static void job_pause_change(struct request *request, const char *key,
         return;
     }
     struct job *job = job_memory_adopt(jobs, key, request->session->process.creds.uid, value);
-    /* A job for which Redis has no room could not be paused on the other hosts. */
-    if (job != NULL && (page.n_items > 0 || !request->jobs.pauses)) {
+    /* A job for which Redis has no room could not be paused on the other hosts. The pause of a
+     * forgotten job would not be shown, but would stop a later job with that key. */
+    struct job_record record;
+    bool has_record = job_record_next(&page, &record) && record.requested_at_ms != 0;
+    if (job != NULL && (has_record || !request->jobs.pauses)) {
         job->pause = (struct job_pause){.version = timing_max(job->pause.version + 1, page.now_ms),
                                         .is_on = request->jobs.pauses};
         job->pause_seen_at_ms = clock_now_ms();

@@ -80,6 +80,9 @@ static const struct calendar_plot pauses[] = {
     {"a job that was forgotten before can be paused",
      "hosts: 2; a runs; a forgets; at 2 03:00; a runs; after 1m; b pauses; the clocks move by 90s;"
      "at 3 03:00; a skips; b skips"},
+    {"a pause that has failed for a forgotten job has no effect later",
+     "hosts: 2; a runs; after 1s; b forgets; a fails to pause; b fails to pause; at 2 03:00; a "
+     "runs"},
     {"forgetting the job does not let a waiting start through",
      "hosts: 2; b runs; b pauses; after 1s; a reboots; at 2 03:00;"
      "a gets the key but not the record; a sends forget; a gets its replies; a skips"},

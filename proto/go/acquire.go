@@ -47,10 +47,10 @@ func (c *Client) acquire(ctx context.Context, params *lockParams, h holder) (*Lo
 			return nil, ctx.Err()
 		}
 		err := timeoutError(params.keys()[0], l.refusal.Data)
-		if err.Data["cause"] == causeHeld && !isForeign(err) {
+		if err.Data["cause"] == causeHeld && err.Data["foreign"] != true {
 			err.Message += c.describeOwnHolder(ctx, params, err.Data["key"])
 		}
-		return nil, withKeys(err, params.keys())
+		return nil, l.publicError(err)
 	case isSettled:
 		return l.outcome()
 	case isTimeout:
@@ -58,11 +58,11 @@ func (c *Client) acquire(ctx context.Context, params *lockParams, h holder) (*Lo
 		if wasGranted := l.fences != nil; wasGranted && !params.Wait.isTry && params.Job == nil {
 			data = map[string]any{"cause": causeHeld} // most likely until just before the deadline
 		}
-		return nil, withKeys(timeoutError(params.keys()[0], data), params.keys())
+		return nil, l.publicError(timeoutError(params.keys()[0], data))
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	default:
-		return nil, withKeys(c.session.unreachable(), params.keys())
+		return nil, l.publicError(c.session.unreachable())
 	}
 }
 
@@ -92,7 +92,7 @@ func (l *Lock) tryTime() time.Duration {
 // outcome returns the result of a request that was granted or refused.
 func (l *Lock) outcome() (*Lock, error) {
 	if l.refusal != nil {
-		return nil, withKeys(l.refusal, l.params.keys())
+		return nil, l.publicError(l.refusal)
 	}
 	return l, nil
 }

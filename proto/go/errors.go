@@ -163,12 +163,6 @@ func timeoutError(key string, data map[string]any) *Error {
 	return &Error{Reason: "timeout", Message: message, Data: data}
 }
 
-// isForeign reports whether the error is a refusal by the key of a program without rlockd.
-func isForeign(err error) bool {
-	var refusal *Error
-	return errors.As(err, &refusal) && refusal.Data["foreign"] == true
-}
-
 func unavailableData(lastError string) map[string]any {
 	return map[string]any{"cause": causeUnavailable, "last_error": lastError}
 }

@@ -9,7 +9,6 @@ package rlock
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 )
 
@@ -27,8 +26,6 @@ const (
 type monitor struct {
 	failed chan struct{} // closed when Redis has been unusable for outageTime
 	err    *Error        // set before failed is closed
-
-	isForeign atomic.Bool // a program without rlockd had the key when the daemon last looked
 
 	stop    context.CancelFunc
 	waiters int // the client's mutex guards it
@@ -69,7 +66,7 @@ func (c *Client) runMonitor(ctx context.Context, key string, m *monitor) {
 			return
 		}
 		c.probes <- struct{}{}
-		failure := c.probe(ctx, key, m)
+		failure := c.probe(ctx, key)
 		<-c.probes
 
 		switch elapsed := time.Since(began); {
@@ -91,27 +88,15 @@ func (c *Client) runMonitor(ctx context.Context, key string, m *monitor) {
 	}
 }
 
-// explain replaces the error of a missed deadline if a program without rlockd has the key.
-func (m *monitor) explain(err error, key string) error {
-	if err != context.DeadlineExceeded || !m.isForeign.Load() {
-		return err
-	}
-	return timeoutError(key, map[string]any{"key": key, "cause": causeHeld, "foreign": true})
-}
-
 // probe returns why the daemon cannot use Redis for the key, or the empty string. A stall is no
-// failure, because it ends by itself. It also updates the monitor's isForeign.
-func (c *Client) probe(ctx context.Context, key string, m *monitor) string {
+// failure, because it ends by itself.
+func (c *Client) probe(ctx context.Context, key string) string {
 	var found struct {
 		State     string
 		LastError string `json:"last_error"`
 		Stall     any
-		Foreign   bool
 	}
 	err := c.Call(ctx, "inspect", map[string]any{"key": key, "limit": 0}, &found)
-	if err == nil {
-		m.isForeign.Store(found.Foreign)
-	}
 	var refusal *Error
 	switch {
 	case found.Stall != nil:

@@ -40,8 +40,7 @@ func (r *FixIntervalRetry) Next() (time.Duration, bool) {
 // While Redis is down, TryLock fails at once with ErrUnavailable, and so do Refresh and Unlock of
 // its lock.
 func (c *Client) TryLock(ctx context.Context, key string, expiration time.Duration) (*Lock, error) {
-	l, err := c.try(ctx, key, expiration, 0)
-	return l, dropInError(err)
+	return c.try(ctx, key, expiration, 0)
 }
 
 // Lock is redis-lock's call, and its lock is not renewed: it ends after the expiration unless the
@@ -52,14 +51,11 @@ func (c *Client) TryLock(ctx context.Context, key string, expiration time.Durati
 // is granted in order, and as soon as the lock is free.
 //
 // The error is ErrFailedToPreemptLock if others held the lock until the end. It matches
-// context.DeadlineExceeded if the context or the attempts have timed out, and then says so if
-// a program without rlockd has the key. It matches ErrUnavailable once Redis has been unusable for
-// 3 seconds, whatever the strategy allows.
+// context.DeadlineExceeded if the context or the attempts have timed out. It matches
+// ErrUnavailable once Redis has been unusable for 3 seconds, whatever the strategy allows.
 func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (granted *Lock, err error) {
 	granted, err = c.try(ctx, key, expiration, timeout)
-	wasForeign := isForeign(err)
-	err = dropInError(err)
 	mightSucceed := err == ErrFailedToPreemptLock || errors.Is(err, context.DeadlineExceeded) ||
 		lastErrorOf(err) != ""
 	if !mightSucceed || ctx.Err() != nil {
@@ -81,14 +77,12 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	}()
 	redis := c.startMonitor(key)
 	defer c.stopMonitor(key, redis)
-	redis.isForeign.Store(wasForeign)
 	for isWaiting && awaitNextAttempt(ctx, l, redis, pause) {
 		pause, isWaiting = retry.Next()
 	}
 	reply := l.stopWaiting(ctx.Err() != nil, holderCaller)
 	if reply == nil {
-		granted, err = l.outcome()
-		return granted, dropInError(err)
+		return l.outcome()
 	}
 
 	if isClosed(redis.failed) && ctx.Err() == nil {
@@ -98,7 +92,7 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	// The reply to the withdrawal says what was in the way.
 	switch m := receive(ctx, reply, replyTime); {
 	case ctx.Err() != nil:
-		return nil, redis.explain(ctx.Err(), key)
+		return nil, ctx.Err()
 	case m == nil || c.session.isDown():
 		return nil, l.publicError(c.session.unreachable())
 	case m.Result.Cause == "":
@@ -139,8 +133,7 @@ type flight struct {
 // SingleflightLock is like Lock, but of the goroutines that want a key, only one at a time asks the
 // daemon and uses up its attempts. If Redis is unusable, they all fail together.
 func (c *Client) SingleflightLock(ctx context.Context, key string, expiration time.Duration,
-	retry RetryStrategy, timeout time.Duration) (_ *Lock, err error) {
-	var redis *monitor // tells a waiting goroutine what is in the way
+	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
 	for {
 		c.mu.Lock()
 		f := c.flights[key]
@@ -154,11 +147,6 @@ func (c *Client) SingleflightLock(ctx context.Context, key string, expiration ti
 			return l, err
 		}
 		c.mu.Unlock()
-		if redis == nil {
-			redis = c.startMonitor(key)
-			defer c.stopMonitor(key, redis)
-			defer func() { err = redis.explain(err, key) }()
-		}
 		select {
 		case <-f.ended:
 		case <-ctx.Done():
@@ -177,7 +165,7 @@ func (c *Client) endFlight(key string) {
 	delete(c.flights, key)
 }
 
-// try makes one attempt. Its error must be passed to dropInError.
+// try makes one attempt.
 func (c *Client) try(ctx context.Context, key string,
 	expiration, timeout time.Duration) (*Lock, error) {
 	params := dropInParams(key, expiration, timeout)
@@ -234,22 +222,16 @@ func (p *lockParams) isDropIn() bool {
 	return !p.AutoRefresh
 }
 
-// publicError adds the lock's keys to an error, or converts it for a call of redis-lock.
+// publicError adds the lock's keys to an error. Callers of redis-lock's calls, however, get the
+// very values that they compare with ==.
 func (l *Lock) publicError(err error) error {
-	err = withKeys(err, l.params.keys())
-	if l.params.isDropIn() {
-		return dropInError(err)
-	}
-	return err
-}
-
-// dropInError returns the very values that callers of redis-lock's calls compare with ==.
-func dropInError(err error) error {
 	switch {
-	case errors.Is(err, ErrFailedToPreemptLock):
+	case err == nil:
+		return nil
+	case l.params.isDropIn() && errors.Is(err, ErrFailedToPreemptLock):
 		return ErrFailedToPreemptLock
-	case errors.Is(err, ErrLockNotHold):
+	case l.params.isDropIn() && errors.Is(err, ErrLockNotHold):
 		return ErrLockNotHold
 	}
-	return err
+	return withKeys(err, l.params.keys())
 }

@@ -127,29 +127,12 @@ func TestRefusalNamesAnotherProgram(t *testing.T) {
 	_, err = c.TryLock(ctx, key, long)
 	mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 
-	// A call of SingleflightLock waits behind this one.
-	leading, stop := context.WithCancel(ctx)
-	defer stop()
-	go c.SingleflightLock(leading, key, long, retries(1<<30), long)
-	awaitWaiters(t, c, 1)
-	for name, wait := range map[string]func(context.Context) (*rlock.Lock, error){
-		"Acquire": func(ctx context.Context) (*rlock.Lock, error) {
-			return c.Acquire(ctx, key, nil)
-		},
-		"Lock": func(ctx context.Context) (*rlock.Lock, error) {
-			return c.Lock(ctx, key, long, retries(1<<30), long)
-		},
-		"SingleflightLock": func(ctx context.Context) (*rlock.Lock, error) {
-			return c.SingleflightLock(ctx, key, long, retries(1<<30), long)
-		},
-	} {
-		// On a busy machine, the deadline can pass before the daemon has asked Redis.
-		eventually(t, name+" names the cause", func() bool {
-			short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-			defer cancel()
-			_, err := wait(short)
-			return errors.Is(err, context.DeadlineExceeded) && errors.Is(err, rlock.ErrHeld) &&
-				strings.Contains(err.Error(), cause)
-		})
-	}
+	// On a busy machine, the deadline can pass before the daemon has asked Redis.
+	eventually(t, "Acquire names the cause", func() bool {
+		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		_, err := c.Acquire(short, key, nil)
+		return errors.Is(err, context.DeadlineExceeded) && errors.Is(err, rlock.ErrHeld) &&
+			strings.Contains(err.Error(), cause)
+	})
 }

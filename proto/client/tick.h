@@ -3,9 +3,9 @@
 #pragma once
 
 /*
- * The start of a scheduled job, and its cancellation. This is the only part of librlock that the command rlock uses
- * beyond rlock.h. librlock.a and librlock.so hide these functions of take.c, so the command links
- * the library's objects.
+ * The start of a scheduled job, and the return of an unused grant. This is the only part of
+ * librlock that the command rlock uses beyond rlock.h. librlock.a and librlock.so hide these
+ * functions of take.c, so the command links the library's objects.
  */
 
 #include "proto/rlock.h"
@@ -27,6 +27,6 @@ struct tick take_read_tick(void);
 int take_start_job(struct rlock_client *client, const char *key,
                    const struct rlock_options *options, const struct tick *tick,
                    struct rlock **ret_lock);
-/* Records that the caller gives up right after the grant, without any work. rlock_free() and
- * rlock_close() then leave no cooldown. */
+/* Records that the caller gives up right after the grant, without any work. The lock's release
+ * then leaves no cooldown. */
 void take_mark_unused(struct rlock *lock);

@@ -36,7 +36,7 @@ void account_close(struct user_set *set, struct user *user);
 void account_forget_all(struct user_set *set);
 
 /* A lock of the user was lost, and the reply to its unlock came too early to say so. For the next
- * hour, Redis must confirm each of the user's unlocks; see core/turns/linger.h. Returns the user. */
+ * hour, Redis must confirm each of the user's unlocks; see core/turns/linger.h. */
 struct user *account_note_late_loss(struct user_set *set, uid_t uid);
 bool account_must_confirm(const struct user *user);
 

@@ -59,6 +59,13 @@ static void named_events_drop(struct broker *broker, const struct ev_unlock *ask
     }
 }
 
+static void named_events_drop_cooldowns(const struct claim *first)
+{
+    for (const struct claim *claim = first; claim != NULL; claim = claim->next_of_lock) {
+        grant_drop_cooldown(claim);
+    }
+}
+
 /* Announces that the request gets one answer for each key. */
 static void named_events_split(struct broker *broker, const struct ev_request *from,
                                const struct claim *first)
@@ -148,6 +155,7 @@ bool named_events_repeat(struct broker *broker, const struct ev_claim *asked)
         return true;
     }
     /* The client has never seen a grant, so it does not use what is left of one. */
+    named_events_drop_cooldowns(first);
     named_events_drop(broker, &(struct ev_unlock){.from = *from});
     if (asked->only_repeats) {
         named_events_refuse(broker, from, named_events_ending(broker, from));
@@ -195,9 +203,7 @@ void named_events_unlock(struct broker *broker, const struct ev_unlock *asked)
     const struct ev_request *from = &asked->from;
     struct claim *first = named_events_find(broker, from);
     if (asked->is_unused) {
-        for (const struct claim *claim = first; claim != NULL; claim = claim->next_of_lock) {
-            grant_drop_cooldown(claim);
-        }
+        named_events_drop_cooldowns(first);
     }
     switch (named_lock_state(first)) {
     case LOCK_WAITING:

@@ -51,7 +51,7 @@ void grant_set_bounds(struct broker *broker, struct claim *grant);
  * next deadline, and touches the key. */
 void grant_changed(struct broker *broker, struct claim *grant);
 
-/* Ends the grants whose max_hold, ttl or lifetime has expired, and warns holders if the lease is at risk. */
+/* Ends the grants whose time is over, and warns holders if the lease is at risk. */
 void grant_settle_all(struct broker *broker, struct key *key);
 
 /* Tells holders that have asked for it when somebody begins to wait for the key, here or on another
@@ -65,3 +65,5 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
 
 /* A refresh sets the ttl for the next renewals. */
 void grant_set_ttl(const struct broker *broker, struct claim *grant, int64_t ttl_ms);
+/* A refresh begins a new lifetime. The caller has checked that the user can afford a cooldown. */
+void grant_set_lifetime(const struct broker *broker, struct claim *grant, int64_t lifetime_ms);

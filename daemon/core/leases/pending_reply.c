@@ -113,6 +113,17 @@ bool pending_reply_all_can_be_early(const struct lease *lease)
     return lease->pending_replies != NULL;
 }
 
+bool pending_reply_has_reader(const struct lease *lease)
+{
+    const struct pending_reply *pending;
+    DL_FOREACH (lease->pending_replies, pending) {
+        if (pending->request_id != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool pending_reply_must_confirm(const struct lease *lease)
 {
     const struct pending_reply *pending;

@@ -44,6 +44,8 @@ void pending_reply_settle(struct broker *broker, struct lease *lease);
 void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease);
 /* Whether replies are pending, and each is for an unlock that accepts an early reply. */
 bool pending_reply_all_can_be_early(const struct lease *lease);
+/* Whether a reply is pending that a client will read. */
+bool pending_reply_has_reader(const struct lease *lease);
 /* Whether an unlock waits whose reply must not precede the release. */
 bool pending_reply_must_confirm(const struct lease *lease);
 /* The lease is about to be released: answers the unlocks that accept an early reply. */

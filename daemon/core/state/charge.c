@@ -55,5 +55,5 @@ size_t charge_for_rest(const struct key *key)
 
 size_t charge_for_rest_after(const struct claim *claim)
 {
-    return claim->terms.at_least_ms > 0 ? charge_for_rest(claim->key) : 0;
+    return claim_terms_might_rest(&claim->terms) ? charge_for_rest(claim->key) : 0;
 }

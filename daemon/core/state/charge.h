@@ -19,5 +19,5 @@ size_t charge_for_claim(const struct claim *claim);
 
 /* A key that nobody holds, and that stays locked (at_least_ms). */
 size_t charge_for_rest(const struct key *key);
-/* The same if the claim has at_least_ms, or else 0. */
+/* The same if the claim has at_least_ms or a lifetime, or else 0. */
 size_t charge_for_rest_after(const struct claim *claim);

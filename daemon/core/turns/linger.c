@@ -171,7 +171,11 @@ void linger_on_unlock(const struct claim *grant)
 bool linger_is_unchecked(const struct lease *lease)
 {
     /* A pending unlock reports the loss itself. */
-    if (lease->unchecked.fence == 0 || lease->pending_replies != NULL) {
+    if (lease->unchecked.fence == 0 || pending_reply_has_reader(lease)) {
+        return false;
+    }
+    /* The loss is that of the next holder, which gets `lost`. */
+    if (lease->state == LEASE_HELD && lease->key->grants != NULL) {
         return false;
     }
     /* An administrator or this daemon has taken the lease out of Redis. */

@@ -202,6 +202,7 @@ static int hold_keep(struct lock_holder *holder, struct outlet *output)
     /* The reader of the output might close the input as soon as it sees the grant. */
     struct pollfd input = hold_choose_input(holder->args);
     int status = pidfile != NULL ? hold_write_pid(pidfile) : 0;
+    bool has_pidfile = pidfile != NULL && status == 0;
     if (status == 0) {
         (void)text_flush_warnings(holder->valid_until_ms - clock_now_ms());
         hold_print(holder, output);
@@ -212,6 +213,9 @@ static int hold_keep(struct lock_holder *holder, struct outlet *output)
     }
     if (status == 0) {
         status = hold_until_end(holder, input, output);
+    }
+    if (status == EX_IOERR && !has_pidfile) {
+        lock_holder_mark_unused(holder); /* the caller has not learned of the grant */
     }
     if (pidfile != NULL) {
         hold_remove_pid(pidfile);

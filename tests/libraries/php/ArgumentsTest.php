@@ -45,6 +45,28 @@ final class ArgumentsTest extends Stage
         self::assertSame('max_hold', self::failure(LostException::class, $run)->data['why']);
     }
 
+    /** Effect of Lock.refuseGenerator(result) */
+    public function testRunRefusesAGeneratorAndReleasesTheLock(): void
+    {
+        $generator = fn () => yield self::fail('the generator has run');
+        foreach ([$generator, fn () => $generator()] as $work) {
+            $run = fn () => $this->one->client->lock('a')->run($work);
+            $refusal = self::failure(\LogicException::class, $run);
+            self::assertStringContainsString('generator', $refusal->getMessage());
+            $this->two->awaitRelease('a');
+        }
+    }
+
+    /** Effect of Lock.keepFor(seconds, isLifetime) */
+    public function testOnlyALifetimeEndsALockThatIsKept(): void
+    {
+        $this->one->client->lock('renewed')->keepFor(0.01, isLifetime: false);
+        $this->one->client->lock('long')->keepFor(3600, isLifetime: true);
+        $this->one->client->lock('short')->keepFor(0.2, isLifetime: true);
+        $this->two->awaitRelease('short');
+        self::assertTrue($this->two->isTaken('renewed') && $this->two->isTaken('long'));
+    }
+
     /** Effect of Lock.awaitRelease(isStopping) */
     public function testAStoppingCallerEndsTheWaitOfARelease(): void
     {

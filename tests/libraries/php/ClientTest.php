@@ -62,17 +62,6 @@ final class ClientTest extends Stage
         $this->two->awaitRelease('a');
     }
 
-    public function testRunRefusesAGeneratorAndReleasesTheLock(): void
-    {
-        $generator = fn () => yield self::fail('the generator has run');
-        foreach ([$generator, fn () => $generator()] as $work) {
-            $run = fn () => $this->one->client->lock('a')->run($work);
-            $refusal = self::failure(\LogicException::class, $run);
-            self::assertStringContainsString('generator', $refusal->getMessage());
-            $this->two->awaitRelease('a');
-        }
-    }
-
     public function testAForkedChildLeavesTheLocksOfItsParentAlone(): void
     {
         $script = $this->one->php('$lock = $client->lock("a");

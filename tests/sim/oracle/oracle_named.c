@@ -148,6 +148,14 @@ static void oracle_drop_lock(struct oracle *oracle, struct host *host,
     oracle_sweep(oracle);
 }
 
+/* The client has shown that it never got the grant. */
+static void oracle_cancel_cooldowns(struct oracle *oracle, const struct lock_view *view)
+{
+    for (size_t i = 0; i < view->n_grants; i++) {
+        oracle_note_unused(oracle, view->grants[i].key, view->grants[i].fence);
+    }
+}
+
 static bool oracle_read_claim(struct oracle *oracle, struct host *host,
                               const struct ev_claim *claim, const struct lock_view *view)
 {
@@ -159,6 +167,7 @@ static bool oracle_read_claim(struct oracle *oracle, struct host *host,
     } else if (claim->must_exist) {
         oracle->due.reply = DUE_NOT_HELD;
     } else {
+        oracle_cancel_cooldowns(oracle, view);
         oracle_drop_lock(oracle, host, from, view);
         return false;
     }
@@ -170,8 +179,8 @@ static void oracle_read_unlock(struct oracle *oracle, struct host *host, const s
 {
     const struct ev_request *from = &event->from;
     oracle->due.is_unlock = true;
-    for (size_t i = 0; i < view->n_grants && event->unlock.is_unused; i++) {
-        oracle_note_unused(oracle, view->grants[i].key, view->grants[i].fence);
+    if (event->unlock.is_unused) {
+        oracle_cancel_cooldowns(oracle, view);
     }
     if (oracle_is_waiting(oracle, from)) {
         oracle->due.reply = DUE_CANCELLED;

@@ -244,7 +244,7 @@ void oracle_note_unreleased(struct oracle *oracle, int key, int64_t fence)
 
 void oracle_note_unused(struct oracle *oracle, int key, int64_t fence)
 {
-    if (fence == oracle->fence_max[key]) {
+    if (fence == oracle->fence_max[key] && oracle->rests[key].is_requested) {
         oracle->rests[key].at_least_us = oracle->rests[key].replicated_until_us = 0;
     }
 }

@@ -146,6 +146,33 @@ START_TEST(test_releases_wait_for_an_hour)
 }
 END_TEST
 
+START_TEST(test_unlock_without_a_reply_hides_no_loss)
+{
+    struct client *client = connect_program();
+    (void)named_lock(client, 1, "k");
+    write_data(SETS, "k");
+    scene_wait_ms(SECOND_MS);
+    client_tell(client, "unlock", "{'lock':1}");
+    scene_wait_ms(SECOND_MS);
+    ck_assert_int_eq(scene_stat("lost_late"), 1);
+}
+END_TEST
+
+START_TEST(test_loss_of_the_next_holder_is_not_blamed_on_the_program)
+{
+    struct client *client = connect_program(), *next = connect_as(scene_client(), "the next one");
+    (void)named_lock(client, 1, "k");
+    named_ask(next, 1, "lock", "{'key':'k'}");
+    idle_await();
+    ck_assert(!unlock_fails(client, 1));
+    client_expect_result(next, 1);
+    write_data(DELETES, "k");
+    scene_wait_ms(RLOCKD_RENEWAL_MS);
+    client_expect_notice(next, "lost");
+    ck_assert_int_eq(scene_stat("lost_late"), 0);
+}
+END_TEST
+
 START_TEST(test_data_loss_is_not_blamed_on_the_program)
 {
     struct client *client = connect_program();
@@ -214,6 +241,8 @@ Suite *test_data_under_lock_suite(void)
     tcase_add_test(tcase, test_lingering_lease_hides_no_further_loss);
     tcase_add_test(tcase, test_next_holder_hides_no_further_loss);
     tcase_add_test(tcase, test_releases_wait_for_an_hour);
+    tcase_add_test(tcase, test_unlock_without_a_reply_hides_no_loss);
+    tcase_add_test(tcase, test_loss_of_the_next_holder_is_not_blamed_on_the_program);
     tcase_add_test(tcase, test_data_loss_is_not_blamed_on_the_program);
 
     tcase = scene_case(suite, "refusals", open_scene);

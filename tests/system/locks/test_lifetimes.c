@@ -76,7 +76,15 @@ static const char *const lifetimes[] = {
     "'key':'k','lifetime_ms':150000,'ttl_ms':150000,'auto_refresh':false",
 };
 
-enum ending { STAYS, SAYS_BYE, DIES, DIES_AFTER_RESTART, DIES_BEFORE_DATA_LOSS, N_ENDINGS };
+enum ending {
+    STAYS,
+    SAYS_BYE,
+    DIES,
+    DIES_AFTER_RESTART,
+    DIES_AFTER_REPLACEMENT,
+    DIES_BEFORE_DATA_LOSS,
+    N_ENDINGS
+};
 
 START_TEST(test_key_is_locked_for_the_lifetime)
 {
@@ -94,6 +102,9 @@ START_TEST(test_key_is_locked_for_the_lifetime)
         ck_assert(rlockd_await_ready(scene.rlockd));
         client = scene_client();
         client_call(client, "hello", "{'name':'" NAMED_NAME "'}");
+    }
+    if (ending == DIES_AFTER_REPLACEMENT) {
+        client_query(client, "replace");
     }
     if (ending != STAYS) {
         client_close(client);
@@ -166,6 +177,37 @@ START_TEST(test_shared_lock_ends_with_its_lifetime)
 }
 END_TEST
 
+/* Any session of the user can change the note. */
+START_TEST(test_only_the_holder_sets_a_lifetime)
+{
+    struct client *client = scene_client(), *other = scene_client();
+    const char *terms = _i == 0 ? "" : ",'detached':true,'max_hold_ms':60000";
+    long long fence = member_int(client_call(client, "lock", "{'key':'k'%s}", terms), "fence");
+    int id =
+        client_ask(other, "refresh", "{'key':'k','fence':%lld,'note':'x','lifetime_ms':1}", fence);
+    client_expect_error(other, id, 2, "not_held");
+    scene_wait_ms(SECOND_MS);
+    ck_assert(!rival_gets("k"));
+}
+END_TEST
+
+START_TEST(test_job_and_detached_lock_have_no_lifetime)
+{
+    static const char *const refused[][2] = {
+        {"refresh", "'lock':1"},
+        {"refresh", "'key':'k'"},
+        {"refresh", "'key':'k','token':'secret'"},
+        {"lock", "'key':'j','job':{'once_per_ms':3600000}"},
+        {"lock", "'key':'j','detached':true,'max_hold_ms':60000"},
+    };
+    struct client *client = lock_with("'key':'k','job':{'once_per_ms':3600000}");
+    for (int i = 0; i < COUNT(refused); i++) {
+        int id = client_ask(client, refused[i][0], "{%s,'lifetime_ms':1000}", refused[i][1]);
+        client_expect_error(client, id, -32602, "invalid_params");
+    }
+}
+END_TEST
+
 /* --- grants that the program never got -------------------------------------------------------- */
 
 static const struct {
@@ -193,6 +235,17 @@ START_TEST(test_unseen_grant_that_was_lost_leaves_no_cooldown)
     client_expect_error(client, client_ask(client, "unlock", "{'lock':1,'had':false}"), 2,
                         "not_held");
     client_call(rival, "lock", "{'key':'k','wait_ms':5000}");
+}
+END_TEST
+
+/* Without `had`, the repetition shows that the first reply was lost. */
+START_TEST(test_repeated_request_does_not_wait_for_its_own_cooldown)
+{
+    const char *terms = "'key':'k','at_least_ms':3600000,'max_hold_ms':1000,'wait_ms':5000";
+    struct client *client = lock_with(terms);
+    named_expect(client, "{'method':'lost'}");
+    named_ask(client, 1, "lock", "{'renewed':false,%s}", terms);
+    client_expect_result(client, 1);
 }
 END_TEST
 
@@ -231,11 +284,14 @@ Suite *test_lifetimes_suite(void)
     tcase_add_test(tcase, test_lifetime_can_exceed_the_longest_cooldown);
     tcase_add_test(tcase, test_forced_lock_has_no_lifetime_left);
     tcase_add_test(tcase, test_shared_lock_ends_with_its_lifetime);
+    tcase_add_loop_test(tcase, test_only_the_holder_sets_a_lifetime, 0, 2);
+    tcase_add_test(tcase, test_job_and_detached_lock_have_no_lifetime);
 
     tcase = add_case(suite, "unseen");
     tcase_add_loop_test(tcase, test_only_a_grant_that_was_seen_leaves_a_cooldown, 0,
                         2 * COUNT(unseen));
     tcase_add_test(tcase, test_unseen_grant_that_was_lost_leaves_no_cooldown);
+    tcase_add_test(tcase, test_repeated_request_does_not_wait_for_its_own_cooldown);
     tcase_add_test(tcase, test_withdrawal_keeps_an_earlier_cooldown);
     return suite;
 }

@@ -113,6 +113,26 @@ START_TEST(test_they_leave_memory_for_locks)
 }
 END_TEST
 
+/* A lock gets its lifetime with the request, or with a refresh. */
+START_TEST(test_lifetimes_leave_memory_for_locks)
+{
+    const char *lifetime = ",'lifetime_ms':3600000";
+    struct client *client = scene_client();
+    int n_locks = 0;
+    while (rests_call(client, "lock", n_locks, _i == 0 ? lifetime : "") &&
+           rests_call(client, "refresh", n_locks, lifetime)) {
+        n_locks++;
+    }
+    client_close(client);
+    AWAIT(scene_stat("leases_held") == 0);
+    ck_assert(probe_has(scene.probe, "mail/0"));
+    client = scene_client();
+    for (int i = 0; i < 400; i++) {
+        client_call(client, "lock", "{'key':'row/%d'}", i);
+    }
+}
+END_TEST
+
 /* The other user pays for a key only while it asks for that key. */
 START_TEST(test_they_stay_with_their_user)
 {
@@ -136,6 +156,7 @@ Suite *test_rests_suite(void)
     tcase_add_test(tcase, test_all_are_restored_after_data_loss);
     tcase = scene_case(suite, "little memory", rests_open_small);
     tcase_add_loop_test(tcase, test_they_leave_memory_for_locks, 0, 3);
+    tcase_add_loop_test(tcase, test_lifetimes_leave_memory_for_locks, 0, 2);
     tcase_add_test(tcase, test_they_stay_with_their_user);
     return suite;
 }

@@ -256,6 +256,14 @@ START_TEST(test_signal_at_the_grant_leaves_no_cooldown)
 }
 END_TEST
 
+START_TEST(test_failed_output_of_hold_leaves_no_cooldown)
+{
+    const char *output = _i == 0 ? "p/b >/dev/full" : "--pidfile /dev/full/pid p/b";
+    ck_assert_int_eq(command_wait(contest_start("rlock hold --at-least 1h %s", output)), EX_IOERR);
+    contest_expect_nothing_left();
+}
+END_TEST
+
 static void terminate(const struct way *way, struct command *waiter)
 {
     command_signal(waiter, SIGTERM);
@@ -452,5 +460,6 @@ Suite *test_rlock_acquire_suite(void)
     tcase_add_loop_test(tcase, test_long_ttl_is_refused_without_a_wait, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_ttl_that_one_member_allows, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_signal_at_the_grant_leaves_no_cooldown, 0, 2);
+    tcase_add_loop_test(tcase, test_failed_output_of_hold_leaves_no_cooldown, 0, 2);
     return suite;
 }

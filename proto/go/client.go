@@ -103,7 +103,8 @@ func (c *Client) acquireWithOptions(ctx context.Context, key string, options *Op
 // closed.
 //
 // If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise it is the
-// error of Acquire or of work, or else the failure of a call of Lock.Rest.
+// error of Acquire or of work, or else the failure of a call of Lock.Rest. Work that returns nil
+// after Close might have stopped early, so the error then matches ErrUnavailable.
 func (c *Client) Do(ctx context.Context, key string,
 	work func(context.Context, *Lock) error) error {
 	return c.DoWithOptions(ctx, key, nil, work)
@@ -116,7 +117,14 @@ func (c *Client) DoWithOptions(ctx context.Context, key string, options *Options
 	if err != nil {
 		return err
 	}
-	return l.runAndRelease(ctx, work)
+	return l.runAndRelease(ctx, func(workCtx context.Context, l *Lock) error {
+		if err := work(workCtx, l); err != nil {
+			return err
+		}
+		l.session.mu.Lock()
+		defer l.session.mu.Unlock()
+		return l.checkNotCancelled()
+	})
 }
 
 // runAndRelease is the part of Do that follows the grant.

@@ -100,6 +100,14 @@ func (l *Lock) onClose() <-chan *message {
 	return nil
 }
 
+// checkNotCancelled fails if Close has cancelled the lock's work.
+func (l *Lock) checkNotCancelled() error {
+	if l.state == lockHeld && l.session.isClosed {
+		return l.closedError()
+	}
+	return nil
+}
+
 func (l *Lock) closedError() error {
 	return withKeys(errClosed, l.params.keys())
 }

@@ -70,7 +70,7 @@ func TestCloseLeavesALockToItsFunction(t *testing.T) {
 func TestClosedClientEndsWithItsLastFunction(t *testing.T) {
 	witness, c := open(t), open(t)
 	connections, goroutines := stat(t, witness, "connections"), runtime.NumGoroutine()
-	must(t, c.Do(ctx, "outer", func(outer context.Context, l *rlock.Lock) error {
+	err := c.Do(ctx, "outer", func(outer context.Context, l *rlock.Lock) error {
 		func() {
 			defer func() { _ = recover() }()
 			_ = c.Do(outer, "inner", func(context.Context, *rlock.Lock) error {
@@ -84,7 +84,8 @@ func TestClosedClientEndsWithItsLastFunction(t *testing.T) {
 		must(t, l.Refresh(ctx))
 		l.Rest(long)
 		return nil
-	}))
+	})
+	mustBe(t, err, rlock.ErrUnavailable) // the work was cancelled, and might be incomplete
 	if redis(t, "DEL", "outer") != ":1" {
 		t.Fatal("the cooldown was dropped")
 	}

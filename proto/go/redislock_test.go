@@ -38,7 +38,8 @@ func TestLockIsLeftToExpire(t *testing.T) {
 		must(t, err)
 		rested.Rest(time.Minute)
 		if hasWork {
-			must(t, c.Do(ctx, "k", func(context.Context, *rlock.Lock) error { return c.Close() }))
+			err := c.Do(ctx, "k", func(context.Context, *rlock.Lock) error { return c.Close() })
+			mustBe(t, err, rlock.ErrUnavailable)
 		} else {
 			must(t, c.Close())
 		}

@@ -141,13 +141,17 @@ static void skip_log_print_holder(struct buf *out, const char *holder)
 }
 
 /* The caller frees the text. */
-static char *skip_log_describe(struct process *client, int64_t remaining_ms, const char *holder)
+static char *skip_log_describe(struct process *client, const struct fx_reply *refused,
+                               const char *holder)
 {
     char process[PROCESS_TEXT_CAP];
     struct buf out;
     buf_init(&out);
-    if (remaining_ms >= 0) {
-        buf_printf(&out, "remaining_ms=%" PRId64 " ", remaining_ms);
+    if (refused->remaining_ms >= 0) {
+        buf_printf(&out, "remaining_ms=%" PRId64 " ", refused->remaining_ms);
+    }
+    if (refused->is_foreign) {
+        buf_printf(&out, "holder=\"another program, without rlockd\" ");
     }
     if (holder != NULL) {
         skip_log_print_holder(&out, holder);
@@ -159,7 +163,7 @@ static char *skip_log_describe(struct process *client, int64_t remaining_ms, con
     return facts;
 }
 
-void skip_log_add(const struct request *request, int64_t remaining_ms, const char *holder)
+void skip_log_add(const struct request *request, const struct fx_reply *refused, const char *holder)
 {
     struct client_context *context = client_context_of(request->session);
     struct job_set *jobs = &context->jobs;
@@ -178,7 +182,7 @@ void skip_log_add(const struct request *request, int64_t remaining_ms, const cha
         .once_per_ms = request->lock.once_per_ms,
         .on_success = request->lock.on_success,
         .has_holder = holder != NULL,
-        .facts = skip_log_describe(&request->session->process, remaining_ms, holder),
+        .facts = skip_log_describe(&request->session->process, refused, holder),
     };
     memcpy(skip->key, request->key.bytes, request->key.len);
     DL_APPEND(jobs->skips, skip);

@@ -10,15 +10,14 @@
  * A job has at most one check at a time, and one line a minute.
  */
 
-#include <stdint.h>
-
 struct client_context;
+struct fx_reply;
 struct job_set;
 struct request;
 
-/* Schedules the check of a request that is refused as `held`. The key stays locked for
- * `remaining_ms`, which is -1 if that is unknown or unlimited. `holder`: a JSON object, or NULL. */
-void skip_log_add(const struct request *request, int64_t remaining_ms, const char *holder);
+/* Schedules the check of a request that is refused as `held`. `holder`: a JSON object, or NULL. */
+void skip_log_add(const struct request *request, const struct fx_reply *refused,
+                  const char *holder);
 /* Begins the next check if it is due. Call this once in each turn of the loop. */
 void skip_log_flush(struct client_context *context);
 void skip_log_deinit(struct job_set *jobs);

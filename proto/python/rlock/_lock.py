@@ -203,8 +203,11 @@ class Lock:
 
     @property
     def lost(self) -> threading.Event:
-        """Set when the lock is lost or its client is closed, but not when it is released."""
-        return self._claim_to_read().lost
+        """Set when the lock is lost or its client is closed, but not when it is released. In both
+        cases, the release of a lock whose work has used this event raises LostError."""
+        claim = self._claim_to_read()
+        claim.is_watched = True
+        return claim.lost
 
     @property
     def wanted(self) -> threading.Event:
@@ -440,6 +443,8 @@ def _check_not_over(claim: Claim) -> None:
 
 def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
     """Raises if the lock was lost before its release, or if the daemon has refused rest()."""
+    if claim.is_watched and claim.lost.is_set():
+        claim.lose("closed")  # unless it was lost; work that was told to stop might be incomplete
     if unlock is None or (unlock.reply or {}).get("result"):
         claim.check()
         return

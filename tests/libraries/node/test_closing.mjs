@@ -31,12 +31,22 @@ test("`await using` keeps its lock through close(), and the program then exits",
     {
       await using held = await client.lock("k");
       await client.close();
-      console.log(await isHeld("k"), held.signal.aborted);
+      console.log(await isHeld("k"), held.valid());
     }
     console.log(await isHeld("k"));`;
   const options = { encoding: "utf8", timeout: LONG_MS };
   const output = execFileSync(process.execPath, ["--input-type=module", "-e", program], options);
   assert.equal(output, "true true\nfalse\n");
+});
+
+test("work that stops because of close() does not look complete", async () => {
+  const client = new Client();
+  const work = async ({ signal }) => {
+    await client.close();
+    assert(signal.aborted && (await isHeld("k")));
+  };
+  await assert.rejects(client.withLock("k", work), { code: "lost" });
+  await withLock("k", { waitMs: LONG_MS / 4 }, () => {});
 });
 
 test("no block begins with a lock that close() has released", async () => {

@@ -431,7 +431,7 @@ for (const [name, run] of Object.entries(BLOCKS)) {
       assert(held.valid() && held.atRisk.aborted);
       held.signal.throwIfAborted();
     });
-    await assert.rejects(running, { code: "unavailable", message: /the client was closed/ });
+    await assert.rejects(running, { code: "lost", message: /closed/ });
     assert(await isFree(key));
   });
 }

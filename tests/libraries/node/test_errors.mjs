@@ -6,11 +6,12 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { chmodSync } from "node:fs";
 import { test } from "node:test";
 
-import { Client, RlockError, call, watch, withLock } from "../../../proto/node/rlock.mjs";
-import { FakeDaemon, LONG_MS, aborted, failureOf, range, redis, waitUntil } from "./stage.mjs";
+import { Client, RlockError, call, runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
+import { DAILY, FakeDaemon, LONG_MS, aborted, failureOf, range, redis, waitUntil } from "./stage.mjs";
 
 const refusal = (message, data) => ({ error: { message, data: { reason: "denied", ...data } } });
 
@@ -50,6 +51,9 @@ test("a refusal by another program's key says so", async (t) => {
     assert.deepEqual([error.code, error.data.foreign], [code, true]);
     assert.match(error.message, /another program/);
   }
+  const warned = once(process, "warning");
+  assert.equal(await runJob("foreign", DAILY, assert.fail), false);
+  assert.match((await warned)[0].message, /another program/);
 });
 
 test("calls that fail together each get their own key and stack", async () => {

@@ -41,6 +41,9 @@ final class MessagesTest extends Stage
             self::assertStringContainsString('held by another program', $refusal->getMessage());
             self::assertTrue($refusal->data['foreign']);
         }
+        $job = $this->one->php('ini_set("error_log", "log"); $client->runJob("a", time(...), 3600);
+            echo file_get_contents("log");');
+        self::assertStringContainsString('held by another program', $job->finish());
     }
 
     public function testAFailureToConnectHasTheKeyInItsData(): void

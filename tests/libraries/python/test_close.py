@@ -96,8 +96,15 @@ class Close(Case):
         with self.lock() as lock, contextlib.ExitStack() as stack:
             stack.enter_context(self.lock("stacked"))
             signal.raise_signal(signal.SIGUSR1)
-            self.assertTrue(lock.lost.is_set() and lock.valid())
+            self.assertTrue(lock.valid())
             self.assertEqual((state(), state("stacked")), ("held", "held"))
+
+    def test_work_that_stops_early_does_not_look_complete(self) -> None:
+        with self.assertRaisesRegex(rlock.LostError, "closed"), self.lock() as lock:
+            self.client.close()
+            self.assertTrue(lock.lost.is_set() and lock.valid())
+            self.assertEqual(state(), "held")
+        rlock.lock("k", wait=LONG).acquire().release()
 
     def test_all_else_ends(self) -> None:
         with self.lock(), rlock.lock("busy"), ThreadPoolExecutor(2) as threads:

@@ -254,7 +254,7 @@ class Behaviour:
         with rlock.lock(self.a, client=client) as lock:
             rlock.lock(self.b, client=client).acquire()
             client.close()
-            self.assertTrue(lock.lost.is_set() and lock.valid())
+            self.assertTrue(lock.valid())
             self.assert_taken(self.a)
             self.assert_free(self.b)
         self.assert_free(self.a)

@@ -47,6 +47,7 @@ static bool unlock_fails(struct client *client, int id)
     (void)client_ask(client, "unlock", "{'lock':%d}", id);
     const json_t *error = json_object_get(client_message(client), "error");
     ck_assert(error == NULL || member_is(json_object_get(error, "data"), "reason", "not_held"));
+    ck_assert(error == NULL || strstr(member_text(error, "message"), "in Redis") != NULL);
     return error != NULL;
 }
 

@@ -69,6 +69,16 @@ class ClosingTest extends Stage {
     }
 
     @Test
+    void aJobThatStopsBecauseOfTheCloseHasFailed() throws Exception {
+        Rlock client = new Rlock(one.socket);
+        assertThrows(UnavailableException.class, () -> client.runJob("stopped", DAILY, lease -> {
+            client.close();
+            assertTrue(lease.isAtRisk());
+        }));
+        two.awaitJob("stopped", "failed");
+    }
+
+    @Test
     void aReentrantLockStaysUntilItsLastUnlockWhoeverClosesTheClient() throws Exception {
         for (String closer : List.of("holder", "other")) {
             Rlock client = new Rlock(one.socket);

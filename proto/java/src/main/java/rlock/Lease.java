@@ -29,6 +29,7 @@ public final class Lease implements AutoCloseable {
     private final LockRequest request;
     private final JsonObject fences;
     private final AtomicBoolean isClosed = new AtomicBoolean();
+    private volatile boolean isWatched; // the work has asked for the warning of a risk or a close
 
     /** Waits for the grant of a request that was submitted. */
     private Lease(Session session, LockRequest request) {
@@ -109,6 +110,7 @@ public final class Lease implements AutoCloseable {
      *     the warning of {@link Rlock#close}
      */
     public boolean isAtRisk() {
+        isWatched = true;
         recordWorker();
         return session.getLocked(() -> request.atRisk().isSet() || request.closing().isSet());
     }
@@ -134,6 +136,7 @@ public final class Lease implements AutoCloseable {
      * @return this lease
      */
     public Lease onAtRisk(Runnable action) {
+        isWatched = true;
         subscribe(request.atRisk(), action);
         return subscribe(request.closing(), Actions.announcingClose(session, action));
     }
@@ -241,7 +244,11 @@ public final class Lease implements AutoCloseable {
         }
     }
 
+    /** Fails if the close of the client has told the work to stop, which it might have done. */
     void recordSuccess() {
+        if (isWatched && session.getLocked(request.closing()::isSet)) {
+            throw Failure.CLOSED.toException(request.keys());
+        }
         session.runLocked(request::recordSuccess);
     }
 

@@ -103,7 +103,7 @@ END_TEST
 
 /* Worlds that are aimed at the recovery. */
 static const char *const ordeals[] = {
-    "-s 90000000000000000", /* semaphores */
+    "-s 90000000000000009", /* semaphores */
     "-s 90000000000000003", /* exclusive locks, with ttls that widen the window */
     "-s 90000000000000008", /* scheduled jobs */
     "-s 90000000000000016", /* shared locks; failovers */

@@ -174,7 +174,7 @@ bool linger_is_unchecked(const struct lease *lease)
     if (lease->unchecked.fence == 0 || pending_reply_has_reader(lease)) {
         return false;
     }
-    /* The loss is that of the next holder, which gets `lost`. */
+    /* Other holders of a shared lease are left, and get `lost`. */
     if (lease->state == LEASE_HELD && lease->key->grants != NULL) {
         return false;
     }

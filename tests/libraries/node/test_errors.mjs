@@ -11,7 +11,8 @@ import { chmodSync } from "node:fs";
 import { test } from "node:test";
 
 import { Client, RlockError, call, runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
-import { DAILY, FakeDaemon, LONG_MS, aborted, failureOf, range, redis, waitUntil } from "./stage.mjs";
+import { DAILY, FakeDaemon, LONG_MS, aborted, failureOf, range, redis } from "./stage.mjs";
+import { waitUntil } from "./stage.mjs";
 
 const refusal = (message, data) => ({ error: { message, data: { reason: "denied", ...data } } });
 

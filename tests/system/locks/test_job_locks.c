@@ -761,7 +761,7 @@ static const struct {
     const char *terms;
     const char *fact;
 } obstacles[] = {
-    {block_by_data, HOURLY, SKIPPED " uid="},
+    {block_by_data, HOURLY, SKIPPED " holder=\"another program"},
     {block_by_holder, HOURLY, SKIPPED " remaining_ms="},
     {block_by_local_holder, HOURLY, " holder_pid="},
     {block_by_longer_period, HOURLY, SKIPPED " remaining_ms="},

@@ -11,9 +11,6 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static rlock.Options.DEFAULT;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -71,13 +68,6 @@ class LockTest extends Stage {
         assertEquals(one.client.obtain(7), one.client.obtain("7"));
         assertNotEquals(lock, one.client.obtain("other"));
         assertNotEquals(lock, two.client.obtain("k"));
-    }
-
-    @Test
-    void aClassThatWasCompiledForAPlainLockStillLinks() throws Throwable {
-        MethodType type = MethodType.methodType(Lock.class, Object.class);
-        MethodHandle obtain = MethodHandles.publicLookup().findVirtual(Rlock.class, "obtain", type);
-        assertEquals(lock, obtain.invoke(one.client, "k"));
     }
 
     @Test

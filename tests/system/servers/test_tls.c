@@ -13,6 +13,7 @@
 
 #include <arpa/inet.h>
 #include <openssl/pem.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -136,6 +137,30 @@ START_TEST(test_reconnects)
         n_fds = i == 0 ? rlockd_n_fds(scene.rlockd) : n_fds;
     }
     AWAIT(rlockd_n_fds(scene.rlockd) <= n_fds);
+}
+END_TEST
+
+/* A new connection is not usable before its first roll call, and must not look so for a moment. The
+ * monitor sends its requests ahead, so that the daemon has some in every turn. */
+START_TEST(test_redis_up_does_not_flicker)
+{
+    enum { N_AHEAD = 200 };
+    tls_make_papers();
+    tls_start_redis("no", "TLSv1.2 TLSv1.3");
+    ck_assert_int_eq(kill(redis_server_pid(scene.redis), SIGSTOP), 0);
+    scene.rlockd = tls_start_daemon("");
+    struct client *monitor = scene_client();
+    for (int i = 0; i < N_AHEAD; i++) {
+        (void)client_ask(monitor, "stats", "{}");
+    }
+    ck_assert_int_eq(kill(redis_server_pid(scene.redis), SIGCONT), 0);
+    for (int n_up = 0; n_up < N_AHEAD;) {
+        int id = client_ask(monitor, "stats", "{}") - N_AHEAD;
+        bool is_up = member_int(client_expect_result(monitor, id), "redis_up") == 1;
+        ck_assert(is_up || n_up == 0);
+        n_up += is_up;
+    }
+    tls_close();
 }
 END_TEST
 
@@ -396,6 +421,9 @@ Suite *test_tls_suite(void)
     tcase_add_checked_fixture(older, tls_open_older, tls_close);
     tcase_add_test(older, test_much_at_once);
     suite_add_tcase(suite, older);
+    TCase *first = tcase_create("first connection");
+    tcase_add_test(first, test_redis_up_does_not_flicker);
+    suite_add_tcase(suite, first);
     TCase *refused = tcase_create("refused");
     tcase_add_loop_test(refused, test_refusals, 0, sizeof(refusals) / sizeof(refusals[0]));
     tcase_add_test(refused, test_server_name);

@@ -37,7 +37,6 @@ START_TEST(test_handshake)
                      "SETNAME rlockd\n");
     ck_assert_str_eq(link_stage.scripts[SCRIPT_LOCK_SHARED].digest,
                      "0123456789abcdef0123456789abcdef01234567");
-    ck_assert_uint_eq(link_stage.stats.redis_up, 1);
     ck_assert_uint_eq(link_stage.stats.redis_connects, 1);
     ck_assert_uint_eq(link_stage.stats.redis_writes, 2);
     ck_assert_uint_eq(link_stage.stats.redis_errors, 0);

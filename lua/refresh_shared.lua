@@ -42,11 +42,16 @@ local ARGUMENTS = {
 
 local texts, are_queues_empty = read_texts(), no_host_waits()
 
--- The caller's permits are gone. If it has any, they were offered for its place in the queue.
+-- The caller's permits are gone. If it has any, they were offered for its place in the queue. Only
+-- then is the queue served: the lost permits might have been evicted, and an offer could keep the
+-- caller from restoring them.
 local function report_loss(request, holders)
     local verdict = holders.text and TAKEN or GONE
+    local has_offer = holders.by_value[request.value] ~= nil
     withdraw(request, holders)
-    serve_queue(request, holders, nil)
+    if has_offer then
+        serve_queue(request, holders, nil)
+    end
     write_holders(request, holders)
     return verdict .. field('offered', holders.has_offered)
 end

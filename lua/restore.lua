@@ -40,6 +40,7 @@ local HISTORY = KEYS[2] or ARGV[8]
 
 local LOST = {TAKEN}                   -- another holder has the key
 local OVER = {GONE}                    -- this recovery is over: make a roll call
+local OFFERED = '0'                    -- the send time in the line of an offer (parts/holders.lua)
 local kind = kind_of(value)
 
 local function restored(n_permits) return {OURS .. field('permits', n_permits)} end
@@ -101,7 +102,8 @@ local function restore_share(stored, may_replace)
         elseif tonumber(end_ms) > now_ms then
             table.insert(lines, table.concat({who, n, end_ms, its_sent_ms}, ' ') .. ',')
             last_ms = math.max(last_ms, tonumber(end_ms))
-            n_taken = n_taken + n
+            -- A host accepts an offer only within the limit (parts/demand.lua).
+            n_taken = n_taken + (its_sent_ms == OFFERED and 0 or n)
         end
     end
     if limit > 0 and n_taken + permits > limit and not is_listed and not may_replace then
@@ -111,6 +113,19 @@ local function restore_share(stored, may_replace)
     last_ms = math.max(last_ms, own_end_ms)
     store(stored, 'rlockd' .. kind .. ' ' .. table.concat(lines, ' '), last_ms - now_ms)
     return restored(permits)
+end
+
+-- The key stays taken until the revoked holder has stopped. Old data can have an earlier end.
+local function prolong_mark(stored)
+    local function prolong_line(who, n, end_ms, its_sent_ms)
+        if who == value then
+            local own_end_ms = math.max(tonumber(end_ms), clock_ms() + ttl_ms)
+            return string.format('%s %s %.0f %s,', who, n, own_end_ms, its_sent_ms)
+        end
+    end
+    local text = string.gsub(stored, '(%S+) (%d+) (%d+) (%d+),', prolong_line)
+    store(stored, text, math.max(ttl_ms, redis.call('PTTL', LOCK)))
+    return {TAKEN_BY_FORCE}
 end
 
 local may_replace = false
@@ -130,7 +145,7 @@ if type(stored) == 'table' or (stored and not is_of_a_daemon(stored)) then
 elseif is_rest then
     return restore_rest(stored, may_replace)
 elseif is_revoked(stored, value) then
-    return {TAKEN_BY_FORCE}
+    return prolong_mark(stored)
 elseif kind == '' then
     return restore_exclusive(stored, may_replace)
 end

@@ -31,10 +31,9 @@ local function first_in_queue(request)
     return first[1], math.max(-first[2], 1)
 end
 
+-- Returns true if the value had a place.
 local function leave_queue(request, value)
-    if not request.is_queue_empty then
-        redis.call('ZREM', request.queue, value)
-    end
+    return not request.is_queue_empty and redis.call('ZREM', request.queue, value) == 1
 end
 
 -- Returns the score for the age in if_taken. Without an age, that is the last place.

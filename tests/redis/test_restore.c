@@ -84,7 +84,8 @@ START_TEST(test_a_lease_is_set_again)
     ck_assert_pstr_eq(reply->str, cases[_i].after);
     freeReplyObject(reply);
     reply = redisCommand(conn, "PTTL k");
-    ck_assert_int_eq(reply->integer > 5000, strcmp(cases[_i].line, "ours") == 0);
+    bool keeps_key = strcmp(line, "ours") == 0 || strcmp(line, "taken revoked=1") == 0;
+    ck_assert_int_eq(reply->integer > 5000, keeps_key);
     freeReplyObject(reply);
 }
 END_TEST
@@ -134,6 +135,17 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
 }
 END_TEST
 
+/* The evicted permits were offered to a host, which accepts them only within the limit. */
+START_TEST(test_an_offer_is_no_successor)
+{
+    set("rlockd:history", "doubt 7 a b intact");
+    set("k", "rlockd:limit " THEIRS ":limit 3 99999999999999 0,");
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE,
+                                         "2 k rlockd:history %s 1000 7 2 99 0 3", OURS ":limit");
+    ck_assert_str_eq(line, "ours permits=2");
+}
+END_TEST
+
 #define OUR_PERMITS OURS ":limit 1 99999999999999 1,"
 
 /* The key keeps the mark of a force_unlock, which protects the other holder, and our later end. */
@@ -161,6 +173,26 @@ START_TEST(test_an_old_mark_takes_no_permit_from_a_successor)
     const char *line = script_stage_call(conn, SCRIPT_RESTORE,
                                          "2 k rlockd:history %s 1000 7 1 1 0 3", OURS ":limit");
     ck_assert_str_eq(line, "ours permits=1");
+}
+END_TEST
+
+/* Old data has the mark with an earlier end than the holder relies on. The key must stay taken even
+ * if the other revoked holder releases it. */
+START_TEST(test_an_old_mark_lasts_as_long_as_the_permit)
+{
+    set("rlockd:history", "doubt 7 a");
+    freeReplyObject(redisCommand(
+        conn, "EVAL %s 1 k %s",
+        "redis.call('SET', KEYS[1], ARGV[1]:format(redis.call('TIME')[1] + 3), 'PX', 3000)",
+        "rlockd:resting " THEIR_PERMITS " " OURS ":limit 1 %d000 1,"));
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE,
+                                         "2 k rlockd:history %s 10000 7 1 1 0 3", OURS ":limit");
+    ck_assert_str_eq(line, "taken revoked=1");
+    (void)script_stage_call(conn, SCRIPT_UNLOCK_SHARED, "1 k %s 0 3", THEIRS ":limit");
+    script_stage_pass_ms(9000);
+    redisReply *reply = redisCommand(conn, "EXISTS k");
+    ck_assert_int_eq(reply->integer, 1);
+    freeReplyObject(reply);
 }
 END_TEST
 
@@ -204,8 +236,10 @@ Suite *test_restore_suite(void)
     tcase_add_loop_test(tcase, test_a_lease_is_set_again, 0, sizeof(cases) / sizeof(cases[0]));
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);
     tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
+    tcase_add_test(tcase, test_an_offer_is_no_successor);
     tcase_add_loop_test(tcase, test_nothing_that_redis_has_of_our_permits_is_undone, 0, 2);
     tcase_add_test(tcase, test_an_old_mark_takes_no_permit_from_a_successor);
+    tcase_add_test(tcase, test_an_old_mark_lasts_as_long_as_the_permit);
     tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
     tcase_add_test(tcase, test_a_rest_that_has_just_ended);
     tcase_add_test(tcase, test_an_unreadable_history_asks_for_a_roll_call);

@@ -503,8 +503,7 @@ START_TEST(test_nobody_barges)
 }
 END_TEST
 
-/* A host that gives up leaves no trace, and takes no other host's lock with it; an offer to it goes
- * to the next. */
+/* A host that gives up leaves no trace, and takes no other host's lock with it. */
 START_TEST(test_who_gives_up)
 {
     call(LOCK, C, 30000, 1);
@@ -517,13 +516,28 @@ START_TEST(test_who_gives_up)
     call(LOCK, X, 30000, 1);
     call(LOCK, B, 30000, 1);
     DO("DEL %s", KEY);
-    /* the key is free: it is offered all the same */
-    ck_assert_str_eq(call(UNLOCK, X, 0, 0), "gone offered=1");
-    expect_holder(B);
+    /* The key might have been evicted, so the next host is only told to ask for it. */
+    ck_assert_str_eq(call(UNLOCK, X, 0, 0), "gone");
+    expect_holder(NULL);
     expect_heard(C_INSTANCE, "recall " KEY);
     expect_heard(C_INSTANCE, "recall " KEY);
     expect_heard(B_INSTANCE, "offer " KEY);
     expect_silence();
+}
+END_TEST
+
+/* The key was evicted, and its daemon is about to restore the cooldown, which an offer could
+ * prevent. The next host asks by itself, and so gets the key only if Redis has lost nothing. */
+START_TEST(test_a_missing_cooldown_is_not_offered)
+{
+    call(LOCK, C, 30000, 1);
+    call(LOCK, B, 30000, 1);
+    expect_heard(C_INSTANCE, "recall " KEY);
+    DO("DEL %s", KEY);
+    ck_assert_str_eq(CALL(SCRIPT_UNLOCK, "%s 2000 %s", C, "5000 6000"), "gone");
+    expect_holder(NULL);
+    expect_heard(B_INSTANCE, "offer " KEY);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "ours fence=N");
 }
 END_TEST
 
@@ -982,6 +996,7 @@ Suite *test_script_suite(void)
     tcase_add_test(tcase, test_nobody_barges);
     tcase_add_test(tcase, test_who_gives_up);
     tcase_add_test(tcase, test_left_free);
+    tcase_add_test(tcase, test_a_missing_cooldown_is_not_offered);
     tcase_add_test(tcase, test_foreign_holder);
     tcase_add_test(tcase, test_try);
     tcase_add_loop_test(tcase, test_inquiry, 0, sizeof(inquiry_rows) / sizeof(inquiry_rows[0]));

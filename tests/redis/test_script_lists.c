@@ -146,7 +146,7 @@ static const struct script_row {
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
          [FOREIGN_HASH] = {"taken", UNCHANGED},
-         [FREE_AWAITED] = {"gone offered=1", OFFERED},
+         [FREE_AWAITED] = {"gone", UNCHANGED},
          [OWNED_AWAITED] = {"ours permits=1 waiting=1 fence=N", LEASED},
          [FREE_BAD_QUEUE] = {"gone", UNCHANGED},
          [OWNED_BAD_QUEUE] = {"ours permits=1 fence=N", LEASED},

@@ -165,6 +165,20 @@ START_TEST(test_story)
 }
 END_TEST
 
+/* The key was evicted. An offer to the waiting host could keep the holder from restoring it. */
+START_TEST(test_a_renewal_offers_no_missing_key)
+{
+    (void)step_run(&STEP(0, 1, 1, OURS, 1));
+    (void)step_run(&STEP(1, 1, 1, TAKEN, 0));
+    freeReplyObject(redisCommand(conn, "DEL k"));
+    ck_assert_str_eq(step_run(&RENEWAL(0, 1, 1, GONE, 0)), "gone");
+    char value[96];
+    ck_assert_str_eq(script_stage_call(conn, SCRIPT_RESTORE, "1 k %s 5000 7 1 9 0 1",
+                                       value_of(0, ":limit", value)),
+                     "ours permits=1");
+}
+END_TEST
+
 /* Redis has gone back to old data, in which host 1 has two of four permits, or an offer of them.
  * Host 0 has restored its own permits, and host 1 is still waiting. */
 START_TEST(test_old_permits_do_not_exceed_the_limit)
@@ -246,6 +260,7 @@ Suite *test_share_suite(void)
     tcase_add_loop_test(tcase, test_old_permits_do_not_exceed_the_limit, 0, 5);
     tcase_add_loop_test(tcase, test_a_renewal_accepts_an_offer_only_within_the_limit, 0, 3);
     tcase_add_test(tcase, test_a_renewal_waits_in_the_queue_for_one_permit);
+    tcase_add_test(tcase, test_a_renewal_offers_no_missing_key);
     tcase_add_test(tcase, test_a_try_gets_no_part_of_its_permits);
     suite_add_tcase(suite, tcase);
     return suite;

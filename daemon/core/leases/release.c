@@ -99,6 +99,7 @@ static void release_done(struct broker *broker, struct lease *lease)
         return;
     }
     lease->release->stage = RELEASE_RESTING;
+    lease->release->has_rested = true;
     tries_on_released(broker, lease->key);
     lease_end_command(lease);
     key_touch(broker, lease->key);
@@ -191,6 +192,10 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
     }
     /* The recovery waits for this command, which leaves the key locked. */
     if (lease->must_restore) {
+        return true;
+    }
+    /* The release only checks the rest, which outlasts the validity of the lease. */
+    if (lease->release->has_rested && lease_rests(lease, broker->now_ms)) {
         return true;
     }
     return broker_is_due(broker, lease->release->believed_until_ms) &&

@@ -99,6 +99,8 @@ static void renew_answer_missing(struct broker *broker, struct lease *lease,
     }
     /* This daemon might have missed the message of a force_unlock. */
     if (outcome->is_revoked) {
+        /* Restoring has prolonged the mark beyond the validity, and only a release undoes that. */
+        lease->leftover.may_be_set |= outcome->is_restore;
         grant_revoke_all(broker, lease);
         return;
     }

@@ -43,8 +43,8 @@
  * lease. A slot of a cluster that moves is restored without a recovery (restore.h).
  *
  * A full cache evicts keys all the time, so evictions begin a recovery only ten seconds after the
- * last one has ended (lua/parts/evictions.lua). Until then a route stays in REPORTED, and returns
- * to RESTORING for each lease that a command finds missing.
+ * last one has ended (lua/parts/evictions.lua). Until then no route enters OPEN, and a route that
+ * has reported returns to RESTORING for each lease that a command finds missing.
  *
  * The rules follow, each with what goes wrong without it. A and B are daemons, and A holds K.
  *
@@ -90,8 +90,10 @@
  *     the job again before A is back.
  *   - A revoked lease is restored, too. Redis loses the mark of a force_unlock, and B gets K while
  *     A's holder is still ending.
- *   - Restoring leaves that mark as it is (lua/restore.lua). B has missed the message and removes
+ *   - Restoring does not remove that mark (lua/restore.lua). B has missed the message and removes
  *     the mark, and A's permits are granted while their holder is still ending.
+ *   - The mark is prolonged like the lease. Old data has the mark with an earlier expiry, and B
+ *     gets K while A's holder is still ending.
  *   - A force_unlock fails during a recovery (lua/inspect.lua). B reports that nobody holds K, and
  *     then A restores it.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
@@ -100,10 +102,16 @@
  *     A's rest takes K away from B.
  *   - A late daemon whose own roll call ends the recovery has missed it, too. A returns after its
  *     window as the only daemon, and assumes that K is restored. B starts and gets K.
+ *   - A late daemon adds the list to its peers instead of replacing them. In a cluster, B ends an
+ *     old recovery in another slot, finds no peer there, and does not name A in the next recovery.
+ *   - A daemon checks its rests when it has missed messages. An administrator ends A's rest
+ *     unnoticed, B gets K, and A restores the rest over B's lease.
  *   - A lease whose restoring comes after the end of the recovery is renewed. B gets K, and A's
  *     holder is not notified before the next regular renewal.
  *   - No lock is granted if Redis has evicted any key since the last recovery began
  *     (lua/parts/mark.lua). K is evicted after A has restored it, and B gets K.
+ *   - A missing key is offered to a waiting host only by the release of its lease. K is evicted and
+ *     offered to B, and A cannot restore K in an intact recovery.
  *   - An eviction does not restart a running recovery. A is dead, Redis stays nearly full, and the
  *     wait for A never ends.
  *   - A missing list or history begins a recovery at once. The list is evicted, and B reads a new

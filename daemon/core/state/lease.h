@@ -148,6 +148,7 @@ struct lease_command {
 /* The data of a RELEASING lease. */
 struct lease_release {
     enum release_stage stage;
+    bool has_rested; /* the stage has been RELEASE_RESTING; like that stage, this is not saved */
     /* A holder might rely on the lease until this time, so the release is not sent earlier. */
     int64_t believed_until_ms;
     /* When the lease needs no release any more; DEADLINE_NEVER: unknown. */
@@ -196,7 +197,7 @@ struct lease {
     struct {
         uint64_t last_acquire_id; /* the acquire that was sent last */
         uint32_t n_unanswered;    /* acquires in flight, including those that have timed out */
-        bool may_be_set;          /* an acquire was never answered, or too late */
+        bool may_be_set;          /* a command might have set the key, and was not confirmed */
         bool may_queue;           /* an acquire was sent with ask.may_queue */
         bool is_queued; /* the lease might be in the queue of hosts, for the key or for permits */
     } leftover;

@@ -18,7 +18,7 @@
 #include <stdbool.h>
 
 enum {
-    MODEL_KEYS_MAX = 256,
+    MODEL_KEYS_MAX = 384,
     MODEL_KEY_CAP = 32,
     MODEL_VALUE_CAP = 96,     /* of one holder */
     MODEL_STRING_CAP = 16384, /* the values of all holders of a key */

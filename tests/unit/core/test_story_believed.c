@@ -146,6 +146,29 @@ START_TEST(test_a_job_that_has_outlasted_its_cooldown_replaces_a_stale_value)
 }
 END_TEST
 
+/* The cooldown has replaced the lease. An administrator ends it while the daemon cannot receive
+ * messages, and restoring it again would end the lock of the key's next holder. */
+START_TEST(test_an_ended_cooldown_is_not_restored_within_the_validity)
+{
+    story_lasts(story, 1);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 2000, .max_hold_ms = 100, .at_least_ms = 5000));
+    story_answer(story, 1, ANSWER_OURS);
+    story_link(story, LINK_DOWN, "connection refused");
+    story_forget(story);
+    story_until(story, 100);
+    story_restart(story);
+    story_link(story, LINK_UP, NULL);
+    story_answer(story, 1, ANSWER_OURS);
+    story_all_set(story);
+    story_skip(story);
+    story_hearing(story);
+    story_expect(story, "[ 100] release a #2 value 1 rests 4900\n");
+    story_answer(story, 2, ANSWER_TAKEN);
+    story_forget(story);
+    story_expect(story, "[ 100] forget value 1\n");
+}
+END_TEST
+
 /* The lease's release is next, and no holder needs the lease any more. */
 START_TEST(test_the_restoring_ends_with_the_validity)
 {
@@ -213,6 +236,7 @@ Suite *test_story_believed_suite(void)
     tcase_add_loop_test(tcase, test_a_daemon_stays_on_the_list_until_the_validity_has_ended, 0,
                         N_LIMITS);
     tcase_add_test(tcase, test_a_job_that_has_outlasted_its_cooldown_replaces_a_stale_value);
+    tcase_add_test(tcase, test_an_ended_cooldown_is_not_restored_within_the_validity);
     tcase_add_loop_test(tcase, test_the_restoring_ends_with_the_validity, 0, N_LIMITS);
     tcase_add_loop_test(tcase, test_a_lease_is_not_restored_over_its_successor_on_this_host, 0,
                         N_LIMITS);

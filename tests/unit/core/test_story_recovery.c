@@ -347,6 +347,33 @@ START_TEST(test_a_revoked_lease_is_restored_before_the_report)
 }
 END_TEST
 
+/* Restoring gives the key a whole ttl, but force_unlock has promised an earlier end. */
+START_TEST(test_a_restored_mark_ends_with_the_validity)
+{
+    hold(1, "a");
+    story_take_away(story, 2, 2, "a");
+    story_until(story, 900);
+    story_forget(story);
+    story_answer_revoked(story, 2);
+    story_all_set(story);
+    story_skip(story);
+    story_until(story, 1000);
+    story_expect(story, "[ 988] release a #3 value 1\n");
+}
+END_TEST
+
+/* Redis refuses a lock, and then the roll calls, while the connection stays up. */
+START_TEST(test_redis_is_not_up_without_a_roll_call)
+{
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_hold_roll_call(story);
+    story_answer_doubt(story, 1);
+    story_busy(story);
+    story_answer_roll_call(story);
+    ck_assert_uint_eq(story_stats(story)->redis_up, 0);
+}
+END_TEST
+
 /* The renewal for the refresh was sent before the doubt, and says nothing about it. */
 START_TEST(test_a_refresh_outlasts_a_renewal_that_finds_nothing)
 {
@@ -591,6 +618,50 @@ START_TEST(test_a_report_names_those_for_whom_the_doubt_may_not_wait)
 }
 END_TEST
 
+/* In a cluster, the roll call can come to a slot with an old recovery, whose waits have all ended.
+ * The daemon has restored nothing in that recovery, so the next call begins another one. */
+START_TEST(test_the_list_of_a_missed_recovery_does_not_replace_the_peers)
+{
+    (void)call_after((struct event){.kind = EV_HOSTS});
+    (void)step(answer_of((struct ev_roll_call){
+        .answer = ANSWER_OURS, .version = 1, .hosts = "A 2000\n", .digest = 7}));
+    (void)call_after((struct event){.kind = EV_HOSTS});
+    struct event missed = answer_of((struct ev_roll_call){
+        .answer = ANSWER_OURS, .version = 2, .hosts = "B 2000\n", .digest = 8});
+    missed.roll_call.is_listed = false;
+    (void)step(missed);
+    (void)call_after((struct event){.kind = EV_HOSTS});
+    const struct fx_roll_call *report = call_after(answer_of(
+        (struct ev_roll_call){.answer = ANSWER_OURS, .is_recovering = true, .version = 3}));
+    ck_assert_pstr_eq(report->named, "A 2000\nB 2000\n");
+}
+END_TEST
+
+/* The lease would expire before the next recovery. In the second row, the daemon is widening its
+ * window, and so is not on the list. */
+START_TEST(test_an_evicted_lease_is_restored_between_recoveries)
+{
+    hold(1, "a");
+    story_until(story, 400);
+    story_hold_roll_call(story);
+    story_answer(story, 2, ANSWER_GONE);
+    struct event answer = answer_of((struct ev_roll_call){
+        .answer = ANSWER_OURS,
+        .version = story_broker(story)->routes[0]->recovery.version,
+        .is_evicting = true,
+    });
+    answer.now_ms = 400;
+    answer.roll_call.is_listed = _i == 0;
+    const struct effects *effects = step(answer);
+    size_t i = 0;
+    while (i < effects->len && effects->list[i].kind != FX_RENEW) {
+        i++;
+    }
+    ck_assert_uint_lt(i, effects->len);
+    ck_assert_int_eq(effects->list[i].command.recovery_version, answer.roll_call.version);
+}
+END_TEST
+
 Suite *test_story_recovery_suite(void)
 {
     Suite *suite = suite_create("story_recovery");
@@ -616,6 +687,8 @@ Suite *test_story_recovery_suite(void)
     tcase_add_loop_test(tcase, test_the_restoring_is_retried_at_the_pace_of_the_default_ttl, 0, 2);
     tcase_add_test(tcase, test_a_lease_without_permits_is_not_restored);
     tcase_add_loop_test(tcase, test_a_revoked_lease_is_restored_before_the_report, 0, 2);
+    tcase_add_test(tcase, test_a_restored_mark_ends_with_the_validity);
+    tcase_add_test(tcase, test_redis_is_not_up_without_a_roll_call);
     tcase_add_test(tcase, test_a_refresh_outlasts_a_renewal_that_finds_nothing);
     tcase_add_test(tcase, test_a_lease_that_is_gone_in_a_doubt_is_set_again);
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);
@@ -629,6 +702,8 @@ Suite *test_story_recovery_suite(void)
     tcase_add_test(tcase, test_renewals_go_on_for_a_while_without_roll_calls);
     tcase_add_test(tcase, test_the_next_run_is_the_same_daemon);
     tcase_add_loop_test(tcase, test_a_report_names_those_for_whom_the_doubt_may_not_wait, 0, 3);
+    tcase_add_test(tcase, test_the_list_of_a_missed_recovery_does_not_replace_the_peers);
+    tcase_add_loop_test(tcase, test_an_evicted_lease_is_restored_between_recoveries, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -110,7 +110,7 @@
  *     holder is not notified before the next regular renewal.
  *   - No lock is granted if Redis has evicted any key since the last recovery began
  *     (lua/parts/mark.lua). K is evicted after A has restored it, and B gets K.
- *   - A missing key is offered to a waiting host only by the release of its lease. K is evicted and
+ *   - A renewal or the release of a rest offers no missing key to a waiting host. K is evicted and
  *     offered to B, and A cannot restore K in an intact recovery.
  *   - An eviction does not restart a running recovery. A is dead, Redis stays nearly full, and the
  *     wait for A never ends.

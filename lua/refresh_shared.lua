@@ -44,13 +44,16 @@ local texts, are_queues_empty = read_texts(), no_host_waits()
 
 -- The caller's permits are gone. If it has any, they were offered for its place in the queue. Only
 -- then is the queue served: the lost permits might have been evicted, and an offer could keep the
--- caller from restoring them.
+-- caller from restoring them. Otherwise the next host is told to ask for the key by itself.
 local function report_loss(request, holders)
     local verdict = holders.text and TAKEN or GONE
     local has_offer = holders.by_value[request.value] ~= nil
     withdraw(request, holders)
+    local next_host = first_in_queue(request)
     if has_offer then
         serve_queue(request, holders, nil)
+    elseif next_host then
+        notify(next_host, 'offer', request.key)
     end
     write_holders(request, holders)
     return verdict .. field('offered', holders.has_offered)

@@ -55,8 +55,8 @@ enum before {
     N_BEFORE
 };
 
-/* What a call does to a key. */
-enum after { UNCHANGED, LEASED, DELETED, OFFERED };
+/* What a call does to a key. PROMPTED: nothing, but the waiting host is told to ask for it. */
+enum after { UNCHANGED, LEASED, DELETED, OFFERED, PROMPTED };
 
 struct outcome {
     const char *line; /* NULL: a WRONGTYPE error from Redis */
@@ -146,7 +146,7 @@ static const struct script_row {
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
          [FOREIGN_HASH] = {"taken", UNCHANGED},
-         [FREE_AWAITED] = {"gone", UNCHANGED},
+         [FREE_AWAITED] = {"gone", PROMPTED},
          [OWNED_AWAITED] = {"ours permits=1 waiting=1 fence=N", LEASED},
          [FREE_BAD_QUEUE] = {"gone", UNCHANGED},
          [OWNED_BAD_QUEUE] = {"ours permits=1 fence=N", LEASED},
@@ -331,6 +331,10 @@ static void expect_effect(int i, enum before before, enum after after)
         break;
     case OFFERED:
         expect_key(key, WAITER, 1, LISTS_OFFER_MS);
+        expect_message("offer", key);
+        break;
+    case PROMPTED:
+        expect_unchanged(key, before);
         expect_message("offer", key);
         break;
     }

@@ -233,6 +233,8 @@ int sandbox_supervisor_run(const char *folder, const struct sandbox_programs *pr
         (void)send(rlock_fd, &ready, sizeof(ready), MSG_NOSIGNAL);
         while (!sandbox_supervisor_await_end(rlock_fd, -1)) {
         }
+        /* Otherwise waitpid() would report no children before the kernel has removed them. */
+        (void)signal(SIGCHLD, SIG_DFL);
         status = EXIT_SUCCESS;
     }
     descendants_end_all(DESCENDANTS_ALL); /* the servers have nothing to save */

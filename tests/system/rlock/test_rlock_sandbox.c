@@ -16,6 +16,7 @@
 
 #include <dirent.h>
 #include <limits.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -260,6 +261,24 @@ START_TEST(test_removal_follows_no_link)
 }
 END_TEST
 
+/* The kernel needs longer to remove a process that has a low priority and whose files in /proc
+ * have been listed. Four loops of sandboxes share one processor, and print L for a leftover. */
+START_TEST(test_servers_are_gone_on_a_busy_machine)
+{
+    cpu_set_t one;
+    CPU_ZERO(&one);
+    CPU_SET(sched_getcpu(), &one);
+    ck_assert_int_eq(sched_setaffinity(0, sizeof(one), &one), 0);
+    provide("job", "read -r pid <$RLOCK_SANDBOX/redis.pid; cd /proc/$pid/task && echo $pid\n"
+                   "exec >/dev/null 2>&1; ls -lR; renice -n 19 *");
+    const char *said = script_says(0, "for loop in 1 2 3 4; do for round in 1 2 3 4 5; do\n"
+                                      "    pid=$($RLOCK sandbox -- job)\n"
+                                      "    test -e /proc/$pid && printf L || printf .\n"
+                                      "done & done; wait");
+    ck_assert_str_eq(said, "....................");
+}
+END_TEST
+
 /* --- finding and starting the servers --------------------------------------------------------- */
 
 START_TEST(test_daemon_is_searched_in_order)
@@ -478,6 +497,7 @@ Suite *test_rlock_sandbox_suite(void)
     tcase_add_test(tcase, test_parallel_sandboxes_have_their_own_locks);
     tcase_add_loop_test(tcase, test_odd_and_relative_tmpdir, 0, COUNT(tmpdirs));
     tcase_add_test(tcase, test_removal_follows_no_link);
+    tcase_add_test(tcase, test_servers_are_gone_on_a_busy_machine);
     tcase_add_test(tcase, test_daemon_is_searched_in_order);
     tcase_add_test(tcase, test_valkey_replaces_a_missing_redis);
     tcase_add_test(tcase, test_failed_start_names_the_cause);

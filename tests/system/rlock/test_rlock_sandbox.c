@@ -269,8 +269,8 @@ START_TEST(test_servers_are_gone_on_a_busy_machine)
     CPU_ZERO(&one);
     CPU_SET(sched_getcpu(), &one);
     ck_assert_int_eq(sched_setaffinity(0, sizeof(one), &one), 0);
-    provide("job", "read -r pid <$RLOCK_SANDBOX/redis.pid; cd /proc/$pid/task && echo $pid\n"
-                   "exec >/dev/null 2>&1; ls -lR; renice -n 19 *");
+    provide("job", "read -r pid <$RLOCK_SANDBOX/redis.pid; cd /proc/$pid/task || exit\n"
+                   "echo $pid; exec >/dev/null 2>&1; ls -lR; renice -n 19 *");
     const char *said = script_says(0, "for loop in 1 2 3 4; do for round in 1 2 3 4 5; do\n"
                                       "    pid=$($RLOCK sandbox -- job)\n"
                                       "    test -e /proc/$pid && printf L || printf .\n"

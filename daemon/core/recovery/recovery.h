@@ -104,6 +104,8 @@
  *     window as the only daemon, and assumes that K is restored. B starts and gets K.
  *   - A late daemon adds the list to its peers instead of replacing them. In a cluster, B ends an
  *     old recovery in another slot, finds no peer there, and does not name A in the next recovery.
+ *   - A daemon without a list of a master names those of the other masters. B restarts and reaches
+ *     only one master, the whole cluster loses its data, and B does not name A at the others.
  *   - A daemon checks its rests when it has missed messages. An administrator ends A's rest
  *     unnoticed, B gets K, and A restores the rest over B's lease.
  *   - A lease whose restoring comes after the end of the recovery is renewed. B gets K, and A's

@@ -637,25 +637,39 @@ START_TEST(test_the_list_of_a_missed_recovery_does_not_replace_the_peers)
 }
 END_TEST
 
-/* The first master is recovering when the daemon reaches the second one. In the second row, the
- * daemon has heard of a newcomer before. The report of a later recovery names the same peers. */
+/* The daemon has a list of the first master when it reaches the second one. It names those peers
+ * there, and again in the next roll call. */
 START_TEST(test_the_peers_of_one_master_are_named_at_another)
 {
+    static const struct {
+        bool is_first_recovering;
+        const char *newcomer; /* of which the daemon has heard before */
+        const char *named;
+    } rows[] = {
+        {false, NULL, "A 2000\n"},
+        {true, NULL, "A 2000\n"},
+        {true, "B 2000\n", "B 2000\nA 2000\n"},
+    };
     struct event up = {.kind = EV_LINK, .link = {.route_id = ROUTE_ID_MIN + 1, .state = LINK_UP}};
-    const char *peers = _i == 0 ? "A 2000\n" : "B 2000\nA 2000\n";
+    struct event recovering = answer_of(
+        (struct ev_roll_call){.answer = ANSWER_OURS, .is_recovering = true, .version = 2});
     story_routes(story, "x");
     story_link_2(story, LINK_CONNECTING, NULL);
     (void)call_after((struct event){.kind = EV_HOSTS});
     (void)step(answer_of((struct ev_roll_call){
         .answer = ANSWER_OURS, .version = 1, .hosts = "A 2000\n", .digest = 7}));
-    (void)call_after((struct event){.kind = EV_HOSTS});
-    struct event recovering = answer_of(
-        (struct ev_roll_call){.answer = ANSWER_OURS, .is_recovering = true, .version = 2});
-    (void)step(recovering);
-    host_list_set(&story_broker(story)->routes[1]->recovery.known, _i == 0 ? NULL : "B 2000\n");
-    ck_assert_pstr_eq(call_after(up)->named, peers);
+    if (rows[_i].is_first_recovering) {
+        (void)call_after((struct event){.kind = EV_HOSTS});
+        (void)step(recovering);
+    }
+    struct recovery *second = &story_broker(story)->routes[1]->recovery;
+    host_list_set(&second->known, rows[_i].newcomer);
+    second->known_digest = 8; /* with the digest of another list, Redis might ignore the names */
+    const struct fx_roll_call *call = call_after(up);
+    ck_assert_pstr_eq(call->named, rows[_i].named);
+    ck_assert_int_eq(call->digest, 0);
     recovering.roll_call.route_id = up.link.route_id;
-    ck_assert_pstr_eq(call_after(recovering)->named, peers);
+    ck_assert_pstr_eq(call_after(recovering)->named, rows[_i].named);
 }
 END_TEST
 
@@ -725,7 +739,7 @@ Suite *test_story_recovery_suite(void)
     tcase_add_test(tcase, test_the_next_run_is_the_same_daemon);
     tcase_add_loop_test(tcase, test_a_report_names_those_for_whom_the_doubt_may_not_wait, 0, 3);
     tcase_add_test(tcase, test_the_list_of_a_missed_recovery_does_not_replace_the_peers);
-    tcase_add_loop_test(tcase, test_the_peers_of_one_master_are_named_at_another, 0, 2);
+    tcase_add_loop_test(tcase, test_the_peers_of_one_master_are_named_at_another, 0, 3);
     tcase_add_loop_test(tcase, test_an_evicted_lease_is_restored_between_recoveries, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
